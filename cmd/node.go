@@ -9,7 +9,7 @@ import (
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
-	"holon/configs"
+	"holon/configs/runtime/redact"
 	"holon/transport/contract"
 )
 
@@ -58,7 +58,7 @@ func (n *Node) explain(err error) error {
 		return nil
 	}
 	message, _ := cmdutil.ExplainError(n.program, err)
-	return explainedError{configs.HideSecrets(n.program.ExplainFlags(message)), err}
+	return explainedError{redact.Secrets(n.program.ExplainFlags(message)), err}
 }
 
 type explainedError struct {

@@ -3,6 +3,8 @@ package configs
 import (
 	"strconv"
 	"strings"
+
+	"holon/configs/runtime/settingtext"
 )
 
 // AutoBool is a setting that is true or false, or else depends on something that the setting's help names. It is written as true, false
@@ -30,7 +32,7 @@ func (b *AutoBool) UnmarshalText(text []byte) error {
 	case strings.EqualFold(string(text), "auto"):
 		*b = Auto
 	case err != nil:
-		return expectedFormatError("true, false or auto")
+		return settingtext.FormatError("true, false or auto")
 	case value:
 		*b = True
 	default:

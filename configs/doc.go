@@ -1,7 +1,7 @@
 // Package configs loads and validates the settings of a node and of its modules.
 //
 // A flag overrides a HOLON_* variable, which overrides the YAML file, which overrides the default. An unknown key or a bad value is an
-// [Error] that shows where it was set.
+// [loader.Error] that shows where it was set.
 //
 // # Declare a module's settings
 //

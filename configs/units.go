@@ -5,7 +5,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
-	"time"
+
+	"holon/configs/runtime/settingtext"
 )
 
 // Bytes is a size in bytes. It is written as a whole number with an optional unit: 512, 64KiB or 1MiB.
@@ -47,7 +48,7 @@ func (b *Bytes) UnmarshalText(text []byte) error {
 	}
 	n, err := strconv.ParseUint(strings.TrimSuffix(number, " "), 10, 63)
 	if err != nil || size == 0 || n > uint64(math.MaxInt64/size) {
-		return expectedFormatError("a size such as 512, 64KiB or 1MiB")
+		return settingtext.FormatError("a size such as 512, 64KiB or 1MiB")
 	}
 	*b = Bytes(n) * size
 	return nil
@@ -55,46 +56,3 @@ func (b *Bytes) UnmarshalText(text []byte) error {
 
 // MarshalText returns the same text as String.
 func (b Bytes) MarshalText() ([]byte, error) { return []byte(b.String()), nil }
-
-// ParseDuration parses a duration as settings and commands accept it. The syntax is that of [time.ParseDuration], with an optional
-// number of days in front: 90s, 7d or 1d12h.
-func ParseDuration(text string) (time.Duration, error) {
-	days, afterDays, found := strings.Cut(text, "d")
-	n, err := strconv.ParseUint(days, 10, 16)
-	if !found || err != nil {
-		return time.ParseDuration(text) // no days; this also reports a malformed text
-	}
-	more, err := time.ParseDuration(cmp.Or(afterDays, "0"))
-	if err != nil || more < 0 || strings.HasPrefix(afterDays, "+") {
-		return time.ParseDuration(text)
-	}
-	return time.Duration(n)*24*time.Hour + more, nil
-}
-
-// Pauses is a list of durations, written as "1s, 5s, 30s".
-type Pauses []time.Duration
-
-// UnmarshalText parses a comma-separated list of durations. Blank text is an empty list.
-func (p *Pauses) UnmarshalText(text []byte) error {
-	var out Pauses
-	if strings.TrimSpace(string(text)) != "" {
-		for part := range strings.SplitSeq(string(text), ",") {
-			d, err := ParseDuration(strings.TrimSpace(part))
-			if err != nil {
-				return expectedFormatError("a list of durations such as 1s, 5s, 30s")
-			}
-			out = append(out, d)
-		}
-	}
-	*p = out
-	return nil
-}
-
-// MarshalText formats the list so that UnmarshalText can parse it.
-func (p Pauses) MarshalText() ([]byte, error) {
-	parts := make([]string, len(p))
-	for i, d := range p {
-		parts[i] = formatValue(d)
-	}
-	return []byte(strings.Join(parts, ", ")), nil
-}

@@ -2,16 +2,13 @@ package configs
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"maps"
 	"net"
-	"net/netip"
-	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"holon/configs/runtime/settingtext"
 )
 
 // Invalid returns the error for an invalid setting, for use in a Validate method. The key is relative to the validated struct. The
@@ -19,10 +16,10 @@ import (
 //
 //	configs.Invalid("retries", "must be even, not %d", n)
 //
-// A Validate method may combine several such errors with errors.Join. [Load] adds where each value was set. Do not put a secret into
+// A Validate method may combine several such errors with errors.Join. [loader.Load] adds where each value was set. Do not put a secret into
 // the text.
 func Invalid(key, format string, args ...any) error {
-	return &invalidSettingError{key: key, message: fmt.Sprintf(format, args...)}
+	return &settingtext.InvalidError{Key: key, Message: fmt.Sprintf(format, args...)}
 }
 
 // Item returns the key of a list item, for [Invalid]. Item("routes", 0) is "routes[0]".
@@ -33,21 +30,21 @@ func Between[T cmp.Ordered](key string, v, lo, hi T) error {
 	if v >= lo && v <= hi { // written so that a NaN fails
 		return nil
 	}
-	return Invalid(key, "must be between %s and %s, not %s", formatValue(lo), formatValue(hi), formatValue(v))
+	return Invalid(key, "must be between %s and %s, not %s", settingtext.FormatValue(lo), settingtext.FormatValue(hi), settingtext.FormatValue(v))
 }
 
 // OneOf returns nil if v is one of the allowed values. Otherwise it returns an [Invalid] error that lists them. If the setting differs
-// from an allowed value only in case, [Load] corrects it and validates again.
+// from an allowed value only in case, [loader.Load] corrects it and validates again.
 func OneOf(key, v string, allowed ...string) error {
 	if slices.Contains(allowed, v) {
 		return nil
 	}
-	e := &invalidSettingError{key: key, message: fmt.Sprintf("must be one of %s, not %s", strings.Join(allowed, ", "), quoteUserInput(v))}
+	e := &settingtext.InvalidError{Key: key, Message: fmt.Sprintf("must be one of %s, not %s", strings.Join(allowed, ", "), settingtext.Quote(v))}
 	if i := slices.IndexFunc(allowed, func(choice string) bool { return strings.EqualFold(choice, v) }); i >= 0 {
-		e.given, e.corrected = v, allowed[i]
+		e.Given, e.Corrected = v, allowed[i]
 	}
-	if best := Nearest(v, allowed); best != "" {
-		e.hint = didYouMean(best)
+	if best := settingtext.Nearest(v, allowed); best != "" {
+		e.Hint = settingtext.DidYouMean(best)
 	}
 	return e
 }
@@ -57,186 +54,13 @@ func OneOf(key, v string, allowed ...string) error {
 func Address(key, v string) error {
 	host, port, err := net.SplitHostPort(v)
 	if err != nil {
-		return Invalid(key, "must be host:port, such as 127.0.0.1:8080 or :8080, not %s", quoteUserInput(v))
+		return Invalid(key, "must be host:port, such as 127.0.0.1:8080 or :8080, not %s", settingtext.Quote(v))
 	}
 	if n, err := strconv.ParseUint(port, 10, 64); err != nil || n > 65535 {
-		return Invalid(key, "must end in a port between 0 and 65535, not %s", quoteUserInput(port))
+		return Invalid(key, "must end in a port between 0 and 65535, not %s", settingtext.Quote(port))
 	}
-	if !isValidHost(host) {
-		return Invalid(key, "must begin with an IP address or a host name, not %s", quoteUserInput(host))
+	if !settingtext.IsValidHost(host) {
+		return Invalid(key, "must begin with an IP address or a host name, not %s", settingtext.Quote(host))
 	}
 	return nil
-}
-
-var hostLabelPattern = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?$`)
-
-func isValidHost(host string) bool {
-	if _, err := netip.ParseAddr(host); err == nil || host == "" {
-		return true
-	}
-	labels := strings.Split(strings.TrimSuffix(host, "."), ".")
-	for _, label := range labels {
-		if !hostLabelPattern.MatchString(label) {
-			return false
-		}
-	}
-	// Reject a host name whose last label is a number. No top-level domain is a number, so the name is a mistyped IP address.
-	_, err := strconv.ParseUint(labels[len(labels)-1], 10, 64)
-	return err != nil && len(host) <= 253
-}
-
-// invalidSettingError is the error that Invalid returns. Load converts it to an Error, and adds where the bad value was set.
-type invalidSettingError struct {
-	key     string
-	message string
-	hint    string
-	// given is a value that was rejected only for its upper or lower case, such as "JSON". The field corrected is its allowed
-	// spelling, such as "json". Both are empty for any other error.
-	given, corrected string
-}
-
-// Error returns the message, without the place where the value was set. A test that calls Validate directly sees this text.
-func (e *invalidSettingError) Error() string { return e.key + " " + e.message }
-
-// validator calls the Validate methods of all settings, and adds to each error where the value was set.
-type validator struct {
-	schema *schema
-	// skippedKeys are the keys that the user has set, but that are ignored because only a newer release has them.
-	skippedKeys []string
-	problems    *problemList
-}
-
-// validate checks the node's own settings, and the settings of every module.
-func (v *validator) validate(core *Config, modules []string, sections []Section) {
-	v.validateModules(core.Modules, modules)
-	for i, m := range core.GuardedModules {
-		if !slices.Contains(modules, m) {
-			v.addItemError("guarded_modules", i, "names an unknown module "+quoteUserInput(m), suggestionHint(m, modules, "valid modules"))
-		}
-	}
-	v.validateGroup("", core)
-	for _, s := range sections {
-		v.validateGroup(s.Key, s.Into)
-	}
-	for _, n := range v.schema.namedSections {
-		v.validateNamedSection(n)
-	}
-}
-
-// validateModules checks that the setting "modules" names only modules of the program. Config.Validate cannot do this, because only
-// the caller of Load has the valid names.
-func (v *validator) validateModules(modules, valid []string) {
-	if len(modules) == 0 {
-		v.addItemError("modules", 0, "must name at least one module", "for a node without modules, use none")
-	}
-	names := slices.Sorted(slices.Values(append([]string{All}, valid...)))
-	for i, m := range modules {
-		switch {
-		case m == None && !slices.Contains(valid, None):
-			if len(modules) > 1 {
-				v.addItemError("modules", i, `must be "none" alone or a list without it`, "")
-			}
-		case !slices.Contains(names, m):
-			v.addItemError("modules", i, "names an unknown module "+quoteUserInput(m), suggestionHint(m, names, "valid modules"))
-		case slices.Contains(modules[:i], m):
-			v.addItemError("modules", i, "names "+quoteUserInput(m)+" twice", "")
-		case m == All && len(modules) > 1:
-			v.addItemError("modules", i, `must be "all" alone or a list without it`, "")
-		}
-	}
-}
-
-// addItemError records an error about one item of a list setting. The argument item is the item's index.
-func (v *validator) addItemError(key string, item int, message, hint string) {
-	v.problems.add(&Error{Origin: v.schema.byKey[key].itemOrigin(item), Key: key, Message: key + " " + message, Hint: hint})
-}
-
-// validateNamedSection validates each user-named group of settings, such as outlets.shop. It passes the valid groups to Named.Add.
-func (v *validator) validateNamedSection(n *userNamedSection) {
-	sch := v.schema
-	names := slices.Sorted(maps.Keys(n.groups))
-	inFile := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return sch.groupOrigins[n.groups[name].key].Layer != FromFile })
-	for _, name := range names {
-		g, found := n.groups[name], &problemList{}
-		if len(g.kinds) == 0 && slices.ContainsFunc(v.skippedKeys, func(key string) bool { return strings.HasPrefix(key, g.key+".") }) {
-			continue // only a later release has the group's kind, which was already reported as a warning
-		}
-		inner := validator{schema: sch, problems: found}
-		inner.validateGroup(g.key, g.common)
-		switch len(g.kinds) {
-		case 0:
-			found.add(&Error{Origin: sch.groupOrigins[g.key], Key: g.key, Message: g.key + " needs one of the groups " + strings.Join(n.kindNames(), ", ")})
-		case 1:
-			inner.validateGroup(joinKey(g.key, g.kinds[0].Key), g.kinds[0].Into)
-		default:
-			first, second := joinKey(g.key, g.kinds[0].Key), joinKey(g.key, g.kinds[1].Key)
-			found.add(&Error{
-				Origin: sch.groupOrigins[second], Key: g.key, Message: g.key + " has both " + g.kinds[0].Key + " and " + g.kinds[1].Key,
-				Hint: g.kinds[0].Key + " comes from " + sch.groupOrigins[first].String() + "; remove one, or give each a name of its own in " + n.key,
-			})
-		}
-		if len(found.errs) == 0 {
-			n.Add(name, g.common, g.kinds[0])
-			continue
-		}
-		if meant := Nearest(name, inFile); meant != "" && meant != name {
-			v.problems.add(&Error{Origin: sch.groupOrigins[g.key], Key: g.key, Message: "the file has no " + g.key, Hint: didYouMean(meant)})
-		}
-		for _, e := range found.errs {
-			v.problems.add(e)
-		}
-	}
-}
-
-// validateGroup calls the Validate method of a settings struct, if it has one, and records the errors. The argument group is the
-// struct's key in the configuration file.
-func (v *validator) validateGroup(group string, into any) {
-	target, ok := into.(interface{ Validate() error })
-	if !ok {
-		return
-	}
-	errs := flattenErrors(target.Validate())
-	for i := 0; i < maxCaseCorrections && v.fixCaseOfRejectedValues(group, errs); i++ {
-		errs = flattenErrors(target.Validate())
-	}
-	for _, err := range errs {
-		if invalid, ok := errors.AsType[*invalidSettingError](err); ok {
-			key := joinKey(group, invalid.key)
-			v.problems.add(&Error{Origin: v.schema.originOf(key), Key: key, Message: key + " " + invalid.message, Hint: invalid.hint})
-		} else { // the error is about the group as a whole
-			v.problems.add(&Error{Origin: v.schema.groupOrigins[group], Key: group, Message: group + ": " + firstLine(err.Error())})
-		}
-	}
-}
-
-// maxCaseCorrections limits how often settings are validated again after a value's case was corrected, as from "JSON" to "json". One
-// repetition is not enough, because a corrected value may enable the check of another setting.
-const maxCaseCorrections = 3
-
-// fixCaseOfRejectedValues fixes values that OneOf rejected only for their upper or lower case, such as "JSON" for "json". It reports whether it
-// changed any value.
-func (v *validator) fixCaseOfRejectedValues(group string, errs []error) (changed bool) {
-	for _, err := range errs {
-		invalid, ok := errors.AsType[*invalidSettingError](err)
-		if !ok || invalid.corrected == "" {
-			continue
-		}
-		if field := v.schema.byKey[joinKey(group, invalid.key)]; field != nil && field.value.Kind() == reflect.String && field.value.String() == invalid.given {
-			field.value.SetString(invalid.corrected)
-			changed = true
-		}
-	}
-	return changed
-}
-
-// flattenErrors returns the single errors in a tree of joined errors, in order.
-func flattenErrors(err error) (errs []error) {
-	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		for _, err := range joined.Unwrap() {
-			errs = append(errs, flattenErrors(err)...)
-		}
-	} else if err != nil {
-		errs = append(errs, err)
-	}
-	return errs
 }

@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -383,8 +383,8 @@ func TestEveryContractHasAGoldenFile(t *testing.T) {
 func TestEveryModuleFits(t *testing.T) {
 	t.Parallel()
 	shipped := program.Program{Name: "holon", Version: "0.1.0-dev", Modules: kernel.OpenAll(all()...)}
-	for _, placed := range append(shipped.ModuleNames(), configs.All) {
-		s, err := settings.LoadFrom(shipped, configs.Sources{File: "none", Env: []string{"HOLON_MODULES=" + placed}})
+	for _, placed := range append(shipped.ModuleNames(), loader.All) {
+		s, err := settings.LoadFrom(shipped, loader.Sources{File: "none", Env: []string{"HOLON_MODULES=" + placed}})
 		require.NoError(t, err, placed)
 		_, err = node.InspectGateway(s)
 		require.NoError(t, err, placed)

@@ -23,7 +23,7 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/docs/examples/catalog"
 	"holon/modules"
 	"holon/modules/broker"
@@ -68,7 +68,7 @@ func TestDocumentedSettingsLoad(t *testing.T) {
 			}
 			file := filepath.Join(t.TempDir(), "holon.yaml")
 			require.NoError(t, os.WriteFile(file, example[1], 0o600))
-			s, err := settings.LoadFrom(p, configs.Sources{File: file, Env: []string{"HOLON_SMTP_PASSWORD=x"}})
+			s, err := settings.LoadFrom(p, loader.Sources{File: file, Env: []string{"HOLON_SMTP_PASSWORD=x"}})
 			require.NoError(t, err, name)
 			brokersLoaded += len(s.Outlets) + len(s.Inlets)
 		}
@@ -81,7 +81,7 @@ func TestEveryBuiltInKindHasItsHint(t *testing.T) {
 	t.Parallel()
 	for i, kind := range brokers() {
 		others := slices.Delete(brokers(), i, i+1)
-		sources := configs.Sources{File: "none", Env: []string{"HOLON_OUTLETS_A_" + strings.ToUpper(kind.Name) + "_URL=x"}}
+		sources := loader.Sources{File: "none", Env: []string{"HOLON_OUTLETS_A_" + strings.ToUpper(kind.Name) + "_URL=x"}}
 		_, err := settings.LoadFrom(program.Program{Modules: kernel.OpenAll(standardModules()...), Brokers: others}, sources)
 		require.ErrorContains(t, err, "holon/modules/broker/"+kind.Name)
 	}
@@ -194,7 +194,7 @@ func TestLimitsPage(t *testing.T) {
 	_, table, found := strings.Cut(readPage(t, "docs/limits.md"), "<!-- limits -->\n")
 	require.True(t, found)
 	table, _, _ = strings.Cut(table, "\n\n")
-	s, err := settings.LoadFrom(testedProgram, configs.Sources{File: "none"})
+	s, err := settings.LoadFrom(testedProgram, loader.Sources{File: "none"})
 	require.NoError(t, err)
 	rows := []string{"| limit | default | beyond it | counted by |", "|---|---|---|---|"}
 	limits := node.ListLimits(web.DefaultLimits(), s)

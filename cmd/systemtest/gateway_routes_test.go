@@ -25,7 +25,7 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -33,7 +33,7 @@ import (
 // TestExampleOfServices checks that the routes in configs/examples/services.yaml load. docs/gateway.md links to that file.
 func TestExampleOfServices(t *testing.T) {
 	t.Parallel()
-	s, err := settings.LoadFrom(testedProgram, configs.Sources{File: "../../configs/examples/services.yaml"})
+	s, err := settings.LoadFrom(testedProgram, loader.Sources{File: "../../configs/examples/services.yaml"})
 	require.NoError(t, err)
 	own, err := node.InspectGateway(s.WithAllModules())
 	require.NoError(t, err)
@@ -47,7 +47,7 @@ func TestRateLimitForUnknownRoute(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "holon.yaml")
 	require.NoError(t, os.WriteFile(path, []byte("gateway: {rate_limits: [{name: x, requests: 1, for: ['route:sing-in']}]}"), 0o600))
-	s, err := settings.LoadFrom(testedProgram, configs.Sources{File: path})
+	s, err := settings.LoadFrom(testedProgram, loader.Sources{File: path})
 	require.NoError(t, err)
 	_, err = node.InspectGateway(s.WithAllModules())
 	require.ErrorContains(t, err, `gateway.rate_limits[0].for, route must be one of`)

@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/transport/runtime/encoding/textfile"
 )
 
@@ -42,7 +42,7 @@ const (
 // quicker, but could accept a secret that the operator has removed.
 func readRewrittenSecretFile(file string) (string, error) {
 	for began := time.Now(); ; <-time.After(rewritePollInterval) {
-		secret, err := configs.ReadSecretFile(file)
+		secret, err := loader.ReadSecretFile(file)
 		if err == nil {
 			return secret, nil
 		}

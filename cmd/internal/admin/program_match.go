@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"holon/configs"
+	"holon/configs/runtime/settingtext"
 	"holon/transport/web"
 )
 
@@ -93,7 +93,7 @@ func similarRoutes(path string, routes []web.RouteInfo) []string {
 	for _, r := range routes {
 		paths, segments = append(paths, r.Path), append(segments, firstSegment(r.Path))
 	}
-	nearest, nearestSegment := configs.Nearest(path, paths), configs.Nearest(firstSegment(path), segments)
+	nearest, nearestSegment := settingtext.Nearest(path, paths), settingtext.Nearest(firstSegment(path), segments)
 	var near []string
 	for _, r := range slices.SortedStableFunc(slices.Values(routes), func(a, b web.RouteInfo) int { return len(a.Path) - len(b.Path) }) {
 		if r.Path == nearest || nearestSegment != "" && firstSegment(r.Path) == nearestSegment {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"holon/configs"
+	"holon/configs/runtime/settingtext"
 	"holon/transport/status"
 )
 
@@ -61,7 +61,7 @@ func ParseTimeOrAge(text string, now time.Time) (time.Time, error) {
 	if at, err := time.Parse(time.RFC3339, text); err == nil {
 		return at, nil
 	}
-	ago, err := configs.ParseDuration(text)
+	ago, err := settingtext.ParseDuration(text)
 	if err != nil || ago < 0 {
 		return time.Time{}, fmt.Errorf("%.64q is not a time: use 2026-11-23T05:06:07Z, or an age such as 90s, 2h or 3d", text)
 	}

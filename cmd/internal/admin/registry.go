@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"holon/configs"
+	"holon/configs/runtime/settingtext"
 	"holon/modules/registry"
 )
 
@@ -71,7 +71,7 @@ func (c ServiceCatalogue) StatusWithoutDependencies(name string) DependencyStatu
 		for _, service := range c.Services {
 			names = append(names, service.Name)
 		}
-		if near := configs.Nearest(name, names); near != "" {
+		if near := settingtext.Nearest(name, names); near != "" {
 			s.Problems[0] += "  (did you mean " + near + "?)"
 		}
 		return s

@@ -19,7 +19,8 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/redact"
+	"holon/configs/runtime/settingtext"
 	"holon/transport/runtime/formats"
 )
 
@@ -39,7 +40,7 @@ func Run(ctx context.Context, args []string, e program.CommandEnvironment) int {
 	if _, newer := errors.AsType[*formats.NewerError](err); newer {
 		message += " (this is release " + e.Program.Version + ")"
 	}
-	fmt.Fprintln(&terminal.SafeWriter{To: e.Err}, configs.HideSecrets(message))
+	fmt.Fprintln(&terminal.SafeWriter{To: e.Err}, redact.Secrets(message))
 	return code
 }
 
@@ -115,7 +116,7 @@ func flagErrorWithSuggestion(c *cobra.Command, err error) error {
 	if missing, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		var names []string
 		c.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-		if near := configs.Nearest(missing.GetSpecifiedName(), names); near != "" {
+		if near := settingtext.Nearest(missing.GetSpecifiedName(), names); near != "" {
 			text += fmt.Sprintf("  (did you mean --%s?)", near)
 		}
 	}

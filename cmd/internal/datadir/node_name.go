@@ -10,14 +10,14 @@ import (
 	"strings"
 
 	"holon/cmd/internal/admin"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/runtime/upgrade"
 )
 
 const (
 	// maxDefaultNameLen limits the length of a generated node name. It leaves space for a suffix such as "-2", which makes the name
 	// unique.
-	maxDefaultNameLen = configs.MaxName - len("-100")
+	maxDefaultNameLen = loader.MaxName - len("-100")
 	// These lengths apply when a generated node name is too long. The name keeps the last hostTailLen bytes of the host name, where
 	// replicas differ, and at most maxModuleSuffixLen bytes of the module list.
 	hostTailLen, maxModuleSuffixLen = 16, 24
@@ -40,7 +40,7 @@ func DefaultNodeName(dataDir string, nodeModules []string, runsAllModules bool) 
 	case runsAllModules:
 		nodeModules = nil
 	case len(nodeModules) == 0:
-		nodeModules = []string{configs.None}
+		nodeModules = []string{loader.None}
 	}
 	return defaultNameForHost(dataDir, host, nodeModules), nil
 }

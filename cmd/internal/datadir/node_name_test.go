@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 func TestDefaultNames(t *testing.T) {
@@ -27,7 +27,7 @@ func TestDefaultNames(t *testing.T) {
 		pod + "x2x7k", pod + "x2q9z", "b" + pod[1:] + "x2x7k", pod[:43] + "b" + pod[44:] + "x2x7k", "", "(none)", "-", "_a", "ä", "ö", "a b", "a-b", ".x",
 	} {
 		for _, some := range [][]string{nil, {"order"}, {"gateway", "registry"}, {strings.Repeat("m", 60), "a"}, {strings.Repeat("m", 60), "b"}} {
-			c := configs.Default()
+			c := loader.Default()
 			c.Name = defaultNameForHost(dir, host, some) + "-100"
 			require.NoError(t, c.Validate(), host)
 			require.NotContains(t, seen, c.Name, host)

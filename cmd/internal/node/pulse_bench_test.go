@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/livemap"
 	"holon/cmd/internal/settings"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
@@ -36,7 +36,7 @@ func BenchmarkNodePulse(b *testing.B) {
 // counterWithTraffic returns the Counter of an unstarted node that has counted calls and HTTP requests.
 func counterWithTraffic(tb testing.TB) *livemap.CounterCollector {
 	tb.Helper()
-	s, err := settings.LoadFrom(testProgram, configs.Sources{File: "none"})
+	s, err := settings.LoadFrom(testProgram, loader.Sources{File: "none"})
 	require.NoError(tb, err)
 	n := &livemap.CounterCollector{Node: modules.Node{Name: "a", Boot: "1"}, Uptime: func() time.Duration { return time.Hour }}
 	n.Brokers = func() admin.Brokers { return admin.Brokers{} }

@@ -13,7 +13,7 @@ import (
 
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/transport/runtime/formats"
 	"holon/transport/runtime/peers/trust"
 )
@@ -41,7 +41,7 @@ func TestOnlyAReplacedMountedFileIsReported(t *testing.T) {
 		require.NoError(t, os.RemoveAll(filepath.Join(dir, previous)))
 	}
 	updateAsKubernetes("1", "0")
-	s, _ := settings.LoadFrom(program.Program{}, configs.Sources{File: "none", Env: []string{ // only the paths must be valid
+	s, _ := settings.LoadFrom(program.Program{}, loader.Sources{File: "none", Env: []string{ // only the paths must be valid
 		"HOLON_CLUSTER_SECRET_FILE=" + mount("secret"), "HOLON_BUNDLE=" + mount("bundle"), "HOLON_CA_FILE=" + mount("ca"),
 		"HOLON_GOSSIP_KEY_FILE=" + filepath.Join(dir, "..data", "value"), "HOLON_SMTP_PASSWORD_FILE=" + write("password"),
 	}})

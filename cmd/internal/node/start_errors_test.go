@@ -9,13 +9,13 @@ import (
 	"holon/cmd/internal/node/lifecycle"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/storage"
 )
 
 func TestSecondNodeNamesTheNodeThatUsesTheDataDir(t *testing.T) {
 	t.Parallel()
-	config, err := settings.LoadFrom(testProgram, configs.Sources{File: "none"})
+	config, err := settings.LoadFrom(testProgram, loader.Sources{File: "none"})
 	require.NoError(t, err)
 	dir := t.TempDir()
 	config.Config.Data.Dir = dir

@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/node/adminapi"
-	"holon/configs"
+	"holon/configs/runtime/redact"
 	"holon/transport/web"
 )
 
@@ -47,7 +47,7 @@ func (p *nodeComponents) status(ctx context.Context) admin.NodeStatus {
 	if p.graph.Routes != nil {
 		s := admin.GatewayStatus(p.graph.Routes.Status())
 		for i, c := range s.Certificates {
-			s.Certificates[i].Fault = configs.HideSecrets(c.Fault) // the text contains the certificate issuer's URL
+			s.Certificates[i].Fault = redact.Secrets(c.Fault) // the text contains the certificate issuer's URL
 		}
 		out.Gateway = &s
 	}

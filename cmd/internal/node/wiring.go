@@ -25,7 +25,7 @@ import (
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/settings"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
@@ -86,7 +86,7 @@ func (p *nodeComponents) wire(ctx context.Context) error {
 	if p.publicPort, err = opener.NewPublicPort(g.API, g.Limits, g.TLS, p.filesNeededByModules()); err != nil {
 		return err
 	}
-	p.publicPort.KeepClosed = p.setup.process.env.Embedded && s.Origin("http.addr").Layer == configs.FromDefault
+	p.publicPort.KeepClosed = p.setup.process.env.Embedded && s.Origin("http.addr").Layer == loader.FromDefault
 	toHTTPS, err := newHTTPSRedirect(s, g.Routes, g.TLS, p.publicPort.Addr)
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/redact"
 )
 
 // OpenBackupTarget opens the folder or S3 bucket of a continuous backup, with the configured keys and certificate authorities. An
@@ -27,7 +27,7 @@ func OpenBackupTarget(s *Settings, address string) (*target.Target, error) {
 	}
 	t, err := target.Open(address, s.Config.Backup, s.Sources.Env, roots)
 	if err != nil {
-		return nil, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("cannot use the backup at %q%s: %v", configs.HideSecrets(address), origin, err),
+		return nil, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("cannot use the backup at %q%s: %v", redact.Secrets(address), origin, err),
 			Next: "holon config validate"}
 	}
 	return t, nil

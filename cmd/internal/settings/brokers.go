@@ -9,7 +9,8 @@ import (
 	"strings"
 
 	"holon/cmd/internal/program"
-	"holon/configs"
+	"holon/configs/runtime/loader"
+	"holon/configs/runtime/redact"
 	"holon/modules/broker"
 )
 
@@ -30,23 +31,23 @@ type Brokers struct {
 }
 
 // configSections returns the parts of the configuration for sending events to brokers ("outlets") and receiving events from them
-// ("inlets"). configs.Load later writes their values into b. The map absent holds an error hint for each kind of broker that the
+// ("inlets"). loader.Load later writes their values into b. The map absent holds an error hint for each kind of broker that the
 // program does not include.
-func (b *Brokers) configSections(p program.Program) (sections []configs.Section, absent map[string]string, err error) {
+func (b *Brokers) configSections(p program.Program) (sections []loader.Section, absent map[string]string, err error) {
 	if err := validateBrokerKinds(p); err != nil {
 		return nil, nil, err
 	}
-	outlets := &configs.Named{
+	outlets := &loader.Named{
 		Help: "outlets send public topics to a broker or a webhook", Kinds: map[string]func() any{},
 		Common: func() any { return &brokerSendSettings{Source: "holon", MaxBacklog: 1_000_000, modules: p.Modules} },
-		Add: func(name string, common any, kind configs.Section) {
+		Add: func(name string, common any, kind loader.Section) {
 			b.Outlets = append(b.Outlets, common.(*brokerSendSettings).toBrokerOutlet(name, kind))
 		},
 	}
-	inlets := &configs.Named{
+	inlets := &loader.Named{
 		Help: "inlets publish the messages of a broker or a webhook as events of a module", Kinds: map[string]func() any{},
 		Common: func() any { return &brokerReceiveSettings{modules: p.Modules} },
-		Add: func(name string, common any, kind configs.Section) {
+		Add: func(name string, common any, kind loader.Section) {
 			in := common.(*brokerReceiveSettings).toBrokerInlet(name, kind.Key)
 			// The kind is either a Hook (a webhook) or a Source (a broker). No type can be both, because their Open methods differ.
 			in.Hook, _ = kind.Into.(broker.Hook)
@@ -71,12 +72,12 @@ func (b *Brokers) configSections(p program.Program) (sections []configs.Section,
 			inlets.Kinds[k.Name] = func() any { return k.Hook() }
 		}
 	}
-	add := func(key string, named *configs.Named) {
+	add := func(key string, named *loader.Named) {
 		for kind := range named.Kinds {
 			delete(absent, key+"[]."+kind)
 		}
 		if len(named.Kinds) > 0 {
-			sections = append(sections, configs.Section{Key: key, Into: named})
+			sections = append(sections, loader.Section{Key: key, Into: named})
 		} else if !p.HasModule(key) {
 			absent[key] = "add a kind of broker for " + key + " to its cmd.Program, such as Brokers: []broker.Kind{kafka.Kind()}"
 		}
@@ -167,10 +168,10 @@ func (s *Settings) brokerConfigError(group string, err error) error {
 	if err == nil {
 		return nil
 	}
-	text := configs.HideSecrets(err.Error())
-	e := &configs.Error{Origin: s.Origin(group), Key: group, Message: group + ": " + text, Next: "holon config show --source"}
+	text := redact.Secrets(err.Error())
+	e := &loader.Error{Origin: s.Origin(group), Key: group, Message: group + ": " + text, Next: "holon config show --source"}
 	if end := strings.IndexAny(text, ": "); end > 0 {
-		if key := group + "." + text[:end]; s.Origin(key).Layer != configs.FromDefault {
+		if key := group + "." + text[:end]; s.Origin(key).Layer != loader.FromDefault {
 			e.Origin, e.Key, e.Message = s.Origin(key), key, group+"."+text
 		}
 	}

@@ -4,7 +4,8 @@ import (
 	"regexp"
 	"strings"
 
-	"holon/configs"
+	"holon/configs/runtime/loader"
+	"holon/configs/runtime/redact"
 )
 
 const possibleSecretWarning = `enters the image, but a parameter or user name in it may be a secret: if so, move it to a setting with the tag secret:"true"`
@@ -24,15 +25,15 @@ var (
 )
 
 // mayHoldSecret reports whether a value was masked, because of its tag or its form. Three stars that the user has written do not count.
-func mayHoldSecret(e configs.Entry) bool {
+func mayHoldSecret(e loader.Entry) bool {
 	refilled := strings.ReplaceAll(e.Value, "***", strings.Repeat("a", 16))
-	return refilled != e.Value && (e.Secret || configs.HideSecrets(refilled) != refilled)
+	return refilled != e.Value && (e.Secret || redact.Secrets(refilled) != refilled)
 }
 
-// isMaskedOnAGuess reports whether configs.HideSecrets masks text only out of caution, which costs nothing in a log. It removes the
+// isMaskedOnAGuess reports whether redact.Secrets masks text only out of caution, which costs nothing in a log. It removes the
 // grounds for each such guess, and checks that nothing is left to mask. The values stay, because they may be tokens of a known form.
 func isMaskedOnAGuess(text string) bool {
-	if configs.HideSecrets(text) == text {
+	if redact.Secrets(text) == text {
 		return false // the setting was masked for a reason that its text does not show
 	}
 	text = queryParameters.ReplaceAllStringFunc(text, func(parameter string) string {
@@ -44,12 +45,12 @@ func isMaskedOnAGuess(text string) bool {
 	})
 	text = usersWithoutPassword.ReplaceAllString(text, "://$1/")
 	text = passwordLookalikes.ReplaceAllString(text, "/")
-	return configs.HideSecrets(text) == text
+	return redact.Secrets(text) == text
 }
 
 // unmaskedText returns the configuration file with only one setting left. An entry's own value is masked, and so does not show what
 // kind of secret it had.
-func unmaskedText(l *configs.Loaded, key string) string {
+func unmaskedText(l *loader.Loaded, key string) string {
 	var others []string
 	for _, e := range l.Entries() {
 		if isEnclosingList := strings.HasPrefix(key, e.Key+"["); e.Key != key && !isEnclosingList {

@@ -11,7 +11,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 // ContainerChange describes a setting of the user's that does not reach the containers of "holon new deploy" as it is.
@@ -40,7 +40,7 @@ var (
 
 // ContainerChanges returns the changes to the settings that come from the given layer. It fails for a secret in the configuration file
 // that no mounted file can replace, because the program would otherwise run without it. A value that only may be a secret gets a warning.
-func ContainerChanges(l *configs.Loaded, from configs.Layer) (changes []ContainerChange, err error) {
+func ContainerChanges(l *loader.Loaded, from loader.Layer) (changes []ContainerChange, err error) {
 	for _, e := range l.Entries() {
 		if l.Origin(e.Key).Layer != from {
 			continue
@@ -64,7 +64,7 @@ func ContainerChanges(l *configs.Loaded, from configs.Layer) (changes []Containe
 }
 
 // containerChange returns a change without an explanation if the setting arrives as it is.
-func containerChange(e configs.Entry, from configs.Layer) ContainerChange {
+func containerChange(e loader.Entry, from loader.Layer) ContainerChange {
 	omit := func(explanation string) ContainerChange {
 		return ContainerChange{Key: e.Key, IsOmitted: true, Explanation: explanation}
 	}
@@ -90,7 +90,7 @@ func containerChange(e configs.Entry, from configs.Layer) ContainerChange {
 		c.MountVariable = e.Env
 		c.LocalFile = paths[0]
 		return c
-	case from == configs.FromEnv:
+	case from == loader.FromEnv:
 		return omit(fmt.Sprintf("comes from the variable %s, which is left out: put it into the configuration file", e.Env))
 	case e.Key == "gateway.trusted_proxies":
 		return keep("is replaced by Docker's networks under Compose")
@@ -107,7 +107,7 @@ func containerChange(e configs.Entry, from configs.Layer) ContainerChange {
 
 // localPaths returns the values of a setting that name a file or folder. An absolute path of a folder counts only by the setting's name,
 // because the path of a URL, such as /media, may be a folder by chance.
-func localPaths(e configs.Entry) (paths []string) {
+func localPaths(e loader.Entry) (paths []string) {
 	var values []string
 	_ = yaml.Unmarshal([]byte("["+strings.Trim(e.Value, "[]")+"]"), &values) // a masked secret has no values
 	for _, v := range values {

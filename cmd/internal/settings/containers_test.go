@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/settings"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 // layoutByKey has the places of a file where a value can be.
@@ -33,9 +33,9 @@ func containerChangesOf(t *testing.T, key, value string) ([]settings.ContainerCh
 	file := filepath.Join(t.TempDir(), "holon.yaml")
 	text := "shop: {token: whsec_0123456789, " + fmt.Sprintf(layoutByKey[key], value) + "}"
 	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
-	loaded, err := configs.Load(configs.Sources{File: file}, nil, configs.Section{Key: "shop", Into: &shop})
+	loaded, err := loader.Load(loader.Sources{File: file}, nil, loader.Section{Key: "shop", Into: &shop})
 	require.NoError(t, err)
-	return settings.ContainerChanges(loaded, configs.FromFile)
+	return settings.ContainerChanges(loaded, loader.FromFile)
 }
 
 func TestPossibleSecretIsCopiedWithAWarning(t *testing.T) {

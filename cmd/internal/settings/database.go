@@ -11,7 +11,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/storage"
 )
@@ -63,7 +63,7 @@ func LogDatabaseWarnings(s *Settings, log *slog.Logger) {
 	if s.Config.Database == "" {
 		return
 	}
-	if s.Origin("database").Layer == configs.FromFlag && postgres.HasPassword(s.Config.Database) {
+	if s.Origin("database").Layer == loader.FromFlag && postgres.HasPassword(s.Config.Database) {
 		log.Warn("every user of this machine can read the database password in the process list",
 			"hint", "leave it out of --database and set PGPASSWORD, write it to ~/.pgpass, or set HOLON_DATABASE or HOLON_DATABASE_FILE")
 	}

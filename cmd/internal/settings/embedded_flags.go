@@ -9,7 +9,7 @@ import (
 
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 // newStoreVariable replaces the flag --new-store in an embedded node. Its value is MODULES@TIME, and counts only within an hour of that
@@ -33,7 +33,7 @@ var advicePattern = regexp.MustCompile(`\bholon run\b|\b(?:(holon (?:check|db co
 // flagReplacements maps the flags of `holon run` to the settings and variables that replace them.
 var flagReplacements = sync.OnceValue(func() map[string]string {
 	all := map[string]string{"-m": "the setting modules", "--token": "the variable " + TokenVariable, "--config": "the variable HOLON_CONFIG"}
-	defaults, _ := configs.Load(configs.Sources{File: "none"}, nil) // the result lists the settings even after an error
+	defaults, _ := loader.Load(loader.Sources{File: "none"}, nil) // the result lists the settings even after an error
 	for _, e := range defaults.Entries() {
 		all[e.Flag] = "the setting " + e.Key
 	}

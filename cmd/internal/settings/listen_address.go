@@ -15,7 +15,7 @@ import (
 	"holon/cmd/internal/settings/advertise"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 // ListenHint is the advice that the user gets if a node cannot choose its own network address.
@@ -141,7 +141,7 @@ func (s *Settings) advertisesLoopback() bool {
 func (f *nodeAddressChooser) firstKeySetToLoopback() string {
 	s, c := f.settings, f.settings.Config
 	for _, set := range [][2]string{{"gossip.addr", c.Gossip.Addr}, {"node.addr", c.Node.Addr}, {"advertise", net.JoinHostPort(c.Advertise, "0")}} {
-		if s.Origin(set[0]).Layer != configs.FromDefault && terminal.IsLoopback(set[1]) {
+		if s.Origin(set[0]).Layer != loader.FromDefault && terminal.IsLoopback(set[1]) {
 			return set[0]
 		}
 	}

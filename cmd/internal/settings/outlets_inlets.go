@@ -11,6 +11,9 @@ import (
 	"strings"
 
 	"holon/configs"
+	"holon/configs/runtime/loader"
+	"holon/configs/runtime/redact"
+	"holon/configs/runtime/settingtext"
 	"holon/modules/broker"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
@@ -28,7 +31,7 @@ type brokerSendSettings struct {
 
 const minBacklog = 1000
 
-// Validate checks the topics to send, the CloudEvents source and the backlog limit. configs.Load calls it.
+// Validate checks the topics to send, the CloudEvents source and the backlog limit. loader.Load calls it.
 func (o *brokerSendSettings) Validate() error {
 	errs := []error{validateCloudEventsSource(o.Source)}
 	if slices.Contains(kernel.Names(o.modules), "outlet") {
@@ -82,7 +85,7 @@ func validateCloudEventsSource(source string) error {
 }
 
 // toBrokerOutlet converts the validated settings to a broker.Outlet, which describes the events to send to one broker.
-func (o *brokerSendSettings) toBrokerOutlet(name string, kind configs.Section) broker.Outlet {
+func (o *brokerSendSettings) toBrokerOutlet(name string, kind loader.Section) broker.Outlet {
 	var topics []string
 	for _, pattern := range o.Topics {
 		topics = append(topics, o.matchingTopics(pattern)...)
@@ -125,7 +128,7 @@ func parseTypeTopicPair(item string) (eventType, topic string, ok bool) {
 }
 
 // Validate checks the topics on which a broker's incoming messages are published. Each topic must be listed in the Inbound field of
-// its module, and must have a subscriber. All topics must belong to the same module. configs.Load calls Validate.
+// its module, and must have a subscriber. All topics must belong to the same module. loader.Load calls Validate.
 func (in *brokerReceiveSettings) Validate() error {
 	var errs []error
 	var first string // the first valid topic decides the module
@@ -257,7 +260,7 @@ func (l topicCategory) validateTopic(all []kernel.Module, key, topic string) err
 	case slices.Contains(declaredTopics.topicNames(all), topic):
 		return configs.Invalid(key, "names the topic %s, which is not %s  (%s)", topic, l.adjective, l.howToDeclareTopic("it", moduleOfTopic(topic)))
 	}
-	if meant := configs.Nearest(topic, names); meant != "" {
+	if meant := settingtext.Nearest(topic, names); meant != "" {
 		return configs.Invalid(key, "names an unknown topic %s  (did you mean %q?)", quoteUserInput(topic), meant)
 	}
 	return configs.Invalid(key, "names an unknown topic %s  (%s)", quoteUserInput(topic), l.validTopicsHint(all))
@@ -277,7 +280,7 @@ func (l topicCategory) validTopicsHint(all []kernel.Module) string {
 }
 
 // quoteUserInput formats the user's input for a message: quoted, shortened and without secrets.
-func quoteUserInput(text string) string { return fmt.Sprintf("%.80q", configs.HideSecrets(text)) }
+func quoteUserInput(text string) string { return fmt.Sprintf("%.80q", redact.Secrets(text)) }
 
 func moduleOfTopic(topic string) string {
 	module, _, _ := strings.Cut(topic, ".")

@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings/advertise"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/messaging/mailer"
 	"holon/transport/runtime/delivery/model"
@@ -36,7 +36,7 @@ const DevelopmentVariable = "STARTED_BY_HOLON_DEV"
 
 // Settings is everything that a node needs to start: the loaded configuration, and options that apply to this start only.
 type Settings struct {
-	*configs.Loaded
+	*loader.Loaded
 	Program program.Program
 	// Placed are the sorted names of the modules that this node runs. Sections maps a module's name to its settings struct.
 	Placed   []string
@@ -47,7 +47,7 @@ type Settings struct {
 	// SMTP is the section smtp, which describes the mail server of all modules.
 	SMTP mailer.Settings
 	// Sources are the inputs that the settings were loaded from.
-	Sources configs.Sources
+	Sources loader.Sources
 	// NewStores lists the modules named in the flag --new-store. A node normally refuses to start if a module's database is missing,
 	// or is not the database that the module used before. For this start, the listed modules may use a new or different database.
 	NewStores []string
@@ -66,8 +66,8 @@ type Settings struct {
 //
 // The holon binary also operates embedded nodes. So it accepts the names of their modules, except in commands that need a module's code.
 func Load(c *cobra.Command, e program.CommandEnvironment) (*Settings, error) {
-	flags, file := configs.Typed(c.Flags())
-	s, err := LoadFrom(e.Program, configs.Sources{Flags: flags, Env: e.Env, KnownEnv: knownVariables, File: file})
+	flags, file := loader.Typed(c.Flags())
+	s, err := LoadFrom(e.Program, loader.Sources{Flags: flags, Env: e.Env, KnownEnv: knownVariables, File: file})
 	if s == nil || e.Program.Name != "holon" || slices.Contains([]string{"run", "dev", "check", "copy", "openapi"}, c.Name()) {
 		return s, err
 	}
@@ -84,7 +84,7 @@ var knownVariables = []string{AdminVariable, SplitVariable, TokenVariable, Token
 func LoadEmbedded(e program.CommandEnvironment, values map[string]string) (*Settings, error) {
 	all := map[string]string{"platform_variables": "false"} // PORT and DATABASE_URL are meant for the application
 	maps.Copy(all, values)
-	s, err := LoadFrom(e.Program, configs.Sources{Program: all, Env: e.Env, KnownEnv: append([]string{newStoreVariable}, knownVariables...)})
+	s, err := LoadFrom(e.Program, loader.Sources{Program: all, Env: e.Env, KnownEnv: append([]string{newStoreVariable}, knownVariables...)})
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func LoadEmbedded(e program.CommandEnvironment, values map[string]string) (*Sett
 
 // LoadFrom loads the settings from the given sources. After a rollback, it ignores settings that only the newer release has, so the
 // configuration needs no change. This works only if the newer release has run in the same data dir.
-func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
+func LoadFrom(p program.Program, s loader.Sources) (*Settings, error) {
 	out, err := loadOnce(p, s)
 	if out == nil || err == nil {
 		return out, err
@@ -114,7 +114,7 @@ func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
 
 // loadOnce makes one attempt to load the settings from the given sources. After a failure, LoadFrom may make a second attempt
 // that ignores the settings of newer releases.
-func loadOnce(p program.Program, s configs.Sources, embeddedModules ...string) (*Settings, error) {
+func loadOnce(p program.Program, s loader.Sources, embeddedModules ...string) (*Settings, error) {
 	out := &Settings{Program: p, Sections: make(map[string]any), Sources: s, EmbeddedModules: embeddedModules}
 	sections, absent, err := out.configSections()
 	if err != nil {
@@ -122,7 +122,7 @@ func loadOnce(p program.Program, s configs.Sources, embeddedModules ...string) (
 	}
 	s.Absent = out.movedMailHints()
 	maps.Copy(s.Absent, absent)
-	loaded, err := configs.Load(s, slices.Concat(p.ModuleNames(), slices.DeleteFunc(slices.Clone(embeddedModules), p.HasModule)), sections...)
+	loaded, err := loader.Load(s, slices.Concat(p.ModuleNames(), slices.DeleteFunc(slices.Clone(embeddedModules), p.HasModule)), sections...)
 	if loaded == nil {
 		return nil, err
 	}
@@ -134,9 +134,9 @@ func loadOnce(p program.Program, s configs.Sources, embeddedModules ...string) (
 	}
 	out.Placed = slices.Sorted(slices.Values(loaded.Config.Modules))
 	switch {
-	case slices.Equal(out.Placed, []string{configs.All}):
+	case slices.Equal(out.Placed, []string{loader.All}):
 		out.Placed = p.ModuleNames()
-	case slices.Equal(out.Placed, []string{configs.None}) && !p.HasModule(configs.None):
+	case slices.Equal(out.Placed, []string{loader.None}) && !p.HasModule(loader.None):
 		out.Placed = []string{}
 	case embeddedModules != nil:
 		out.Placed = slices.DeleteFunc(out.Placed, func(name string) bool { return !p.HasModule(name) })
@@ -146,10 +146,10 @@ func loadOnce(p program.Program, s configs.Sources, embeddedModules ...string) (
 }
 
 // configSections returns the parts of the configuration that belong to the mail server, the program's modules and message brokers.
-// configs.Load later writes their values into s. The returned map holds an error hint for each kind of broker that the program does not
+// loader.Load later writes their values into s. The returned map holds an error hint for each kind of broker that the program does not
 // include.
-func (s *Settings) configSections() ([]configs.Section, map[string]string, error) {
-	var sections []configs.Section
+func (s *Settings) configSections() ([]loader.Section, map[string]string, error) {
+	var sections []loader.Section
 	for _, m := range s.Program.Modules {
 		if m.Settings == nil {
 			continue
@@ -159,10 +159,10 @@ func (s *Settings) configSections() ([]configs.Section, map[string]string, error
 			continue
 		}
 		s.Sections[m.Name] = into
-		sections = append(sections, configs.Section{Key: m.Name, Into: into})
+		sections = append(sections, loader.Section{Key: m.Name, Into: into})
 	}
 	named, absent, err := s.Brokers.configSections(s.Program)
-	return slices.Concat([]configs.Section{s.smtpSection()}, sections, named), absent, err
+	return slices.Concat([]loader.Section{s.smtpSection()}, sections, named), absent, err
 }
 
 // ineffectiveCanaryWarnings returns a warning for each module that the setting guarded_modules lists to no effect. That setting stops
@@ -192,7 +192,7 @@ func DocumentedConfigFile(p program.Program) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return configs.Reference(sections...)
+	return loader.Reference(sections...)
 }
 
 // JoinTokenFromEnv returns the join token from HOLON_TOKEN or HOLON_TOKEN_FILE, or "" if neither is set.
@@ -200,7 +200,7 @@ func (s *Settings) JoinTokenFromEnv() (string, error) { return s.Sources.Secret(
 
 // UsesConfigFileValues reports whether any setting comes from the configuration file.
 func (s *Settings) UsesConfigFileValues() bool {
-	return slices.ContainsFunc(s.Entries(), func(e configs.Entry) bool { return strings.HasPrefix(e.Source, "file ") })
+	return slices.ContainsFunc(s.Entries(), func(e loader.Entry) bool { return strings.HasPrefix(e.Source, "file ") })
 }
 
 // ClusterModules returns the sorted names of all modules that the nodes of the data dir's cluster can run.
@@ -247,7 +247,7 @@ func (s *Settings) WithModules(moduleNames []string) *Settings {
 // ModulesFlagValue formats module names as a value for the flag --modules (-m). An empty list becomes "none".
 func ModulesFlagValue(moduleNames []string) string {
 	if len(moduleNames) == 0 {
-		return configs.None
+		return loader.None
 	}
 	return strings.Join(moduleNames, ",")
 }

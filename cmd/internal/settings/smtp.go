@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"holon/cmd/internal/program"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/runtime/messaging/mailer"
 )
 
@@ -20,9 +20,9 @@ func (s *Settings) smtpKey() string {
 }
 
 // smtpSection returns the section of the mail server.
-func (s *Settings) smtpSection() configs.Section {
+func (s *Settings) smtpSection() loader.Section {
 	s.SMTP = mailer.DefaultSettings()
-	return configs.Section{Key: s.smtpKey(), Into: &s.SMTP}
+	return loader.Section{Key: s.smtpKey(), Into: &s.SMTP}
 }
 
 // movedMailKeys maps each refused key of user.mail to its name in the mail server's section.
@@ -49,8 +49,8 @@ func (s *Settings) refuseMovedMailVariables() error {
 		name := variableOf(key)
 		isSetting := slices.Contains(s.Known(), strings.TrimSuffix(key, "_file")) // a program may have its own module user
 		if !isSetting && program.Getenv(s.Sources.Env, name) != "" {
-			errs = append(errs, &configs.Error{
-				Origin: configs.Origin{Layer: configs.FromEnv, Name: name}, Message: "this program has no setting " + key,
+			errs = append(errs, &loader.Error{
+				Origin: loader.Origin{Layer: loader.FromEnv, Name: name}, Message: "this program has no setting " + key,
 				Hint: "rename the variable to " + variableOf(s.smtpKey()+"."+movedMailKeys[key]),
 			})
 		}

@@ -10,7 +10,7 @@ import (
 
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules"
 	"holon/modules/runtime/kernel"
 	"holon/modules/user/userfx"
@@ -18,7 +18,7 @@ import (
 )
 
 func load(m modules.Module, env ...string) (*settings.Settings, error) {
-	return settings.LoadFrom(program.Program{Name: "shop", Modules: kernel.OpenAll(m)}, configs.Sources{File: "none", Env: env})
+	return settings.LoadFrom(program.Program{Name: "shop", Modules: kernel.OpenAll(m)}, loader.Sources{File: "none", Env: env})
 }
 
 type ownSettings struct {
@@ -51,7 +51,7 @@ func TestSMTPNeedsASender(t *testing.T) {
 func TestServerSettingsInUserMailAreRefused(t *testing.T) {
 	t.Parallel()
 	hintOf := func(err error) string {
-		refusal, ok := errors.AsType[*configs.Error](err)
+		refusal, ok := errors.AsType[*loader.Error](err)
 		require.True(t, ok, "%v", err)
 		return refusal.Hint
 	}
@@ -69,6 +69,6 @@ func TestServerSettingsInUserMailAreRefused(t *testing.T) {
 	file := filepath.Join(dir, "shop.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(`user: {mail: {smtp: "mail.invalid:587"}}`), 0o600))
 	p := program.Program{Name: "shop", Modules: kernel.OpenAll(userfx.Module())}
-	_, err = settings.LoadFrom(p, configs.Sources{File: file, Env: []string{"HOLON_DATA_DIR=" + dir}})
+	_, err = settings.LoadFrom(p, loader.Sources{File: file, Env: []string{"HOLON_DATA_DIR=" + dir}})
 	require.Contains(t, hintOf(err), "move its value to smtp.addr")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"holon/configs"
+	"holon/configs/runtime/redact"
 	"holon/modules/broker"
 	"holon/modules/broker/internal/pattern"
 )
@@ -130,7 +131,7 @@ func (c clusterSettings) validate() error {
 	}
 	for _, addr := range c.brokers {
 		if configs.Address("brokers", addr) != nil || strings.HasPrefix(addr, ":") {
-			errs = append(errs, configs.Invalid("brokers", "must have only host:port, such as kafka-1:9092, not %q", configs.HideSecrets(addr)))
+			errs = append(errs, configs.Invalid("brokers", "must have only host:port, such as kafka-1:9092, not %q", redact.Secrets(addr)))
 		}
 	}
 	return errors.Join(errs...)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/broker"
 )
 
@@ -31,7 +31,7 @@ func openInlet(t testing.TB, settings map[string]any) (broker.Verifier, error) {
 	text, err := json.Marshal(map[string]any{"webhook": settings})
 	require.NoError(t, err)
 	hook := Kind().Hook()
-	if _, err := configs.Load(configs.Sources{File: writeFile(t, string(text))}, nil, configs.Section{Key: "webhook", Into: hook}); err != nil {
+	if _, err := loader.Load(loader.Sources{File: writeFile(t, string(text))}, nil, loader.Section{Key: "webhook", Into: hook}); err != nil {
 		return nil, err
 	}
 	return hook.Open(broker.Env{})

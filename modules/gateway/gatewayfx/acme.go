@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/gateway/internal/acme"
 )
 
@@ -36,7 +37,7 @@ func (a *ACME) externalAccountBinding() (_ *acme.ExternalAccountBinding, err err
 	setting, text := "gateway.acme.eab_hmac_key", a.EABHMACKey
 	if a.EABHMACKeyFile != "" {
 		setting += "_file"
-		if text, err = configs.ReadSecretFile(a.EABHMACKeyFile); err != nil {
+		if text, err = loader.ReadSecretFile(a.EABHMACKeyFile); err != nil {
 			return nil, fmt.Errorf("%s: %w", setting, err)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 	_ "time/tzdata" // container images and small machines may have no time zone database
 
-	"holon/configs"
+	"holon/configs/runtime/settingtext"
 )
 
 const day = 24 * time.Hour
@@ -39,7 +39,7 @@ func parseSchedule(spec, zone string) (next func(after time.Time) time.Time, war
 
 // parseInterval parses the interval of an @every schedule, such as "10m". The returned function computes the next scheduled time.
 func parseInterval(text string, location *time.Location) (next func(after time.Time) time.Time, warning string, err error) {
-	given, err := configs.ParseDuration(text)
+	given, err := settingtext.ParseDuration(text)
 	if err != nil {
 		return nil, "", fmt.Errorf("@every needs an interval such as 90s, 10m, 12h or 7d, not %q", text)
 	}

@@ -27,7 +27,7 @@ import (
 	"holon/cluster/runtime/clustertest"
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/storage"
 )
 
@@ -77,7 +77,7 @@ func newTestNode(t *testing.T) *testNode {
 }
 
 func (n *testNode) target() *target.Target {
-	root, err := target.Open(n.to, configs.Backup{}, nil, nil)
+	root, err := target.Open(n.to, loader.Backup{}, nil, nil)
 	require.NoError(n.t, err)
 	n.t.Cleanup(root.Close)
 	return root

@@ -19,7 +19,7 @@ import (
 	"github.com/superfly/ltx"
 
 	"holon/cmd/internal/backup/continuous/target"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -133,8 +133,8 @@ func TestHangingTargetBlocksNothing(t *testing.T) {
 	n := newTestNode(t)
 	n.configure = func(w *Writer) {
 		var err error
-		s3 := configs.BackupS3{Endpoint: server.URL, Region: "test", AccessKey: "key", SecretKey: "secret"}
-		w.shared.Target, err = target.Open("s3://bucket/holon", configs.Backup{S3: s3}, nil, nil)
+		s3 := loader.BackupS3{Endpoint: server.URL, Region: "test", AccessKey: "key", SecretKey: "secret"}
+		w.shared.Target, err = target.Open("s3://bucket/holon", loader.Backup{S3: s3}, nil, nil)
 		require.NoError(t, err)
 	}
 	n.start("order", "user")

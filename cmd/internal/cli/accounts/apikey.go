@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/settingtext"
 	"holon/modules/user"
 	"holon/transport/contract"
 )
@@ -44,7 +44,7 @@ func newAPIKeyCreateCommand(e program.CommandEnvironment) *cobra.Command {
 				return exit.UsageError(c, "create needs --owner EMAIL, --name NAME and at least one --scope, such as module:order")
 			}
 			for _, scope := range r.Scopes { // the user module validates scopes too, but cannot suggest a module's name
-				if module := configs.Nearest(scope, e.Program.ModuleNames()); module != "" && !strings.Contains(scope, ":") {
+				if module := settingtext.Nearest(scope, e.Program.ModuleNames()); module != "" && !strings.Contains(scope, ":") {
 					return exit.Errorf("did you mean module:"+module+"?", "the scope %q is neither * nor kind:name", scope)
 				}
 			}

@@ -11,7 +11,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/settingtext"
 )
 
 // CommandGroup makes c a command that only holds subcommands. Without a subcommand, it prints its help.
@@ -61,7 +61,7 @@ func RejectUnknownCommand(c *cobra.Command, args []string) error {
 		names = append(names, child.Name())
 	}
 	text := fmt.Sprintf("unknown command %q for %q", args[0], c.CommandPath())
-	near := configs.Nearest(args[0], names)
+	near := settingtext.Nearest(args[0], names)
 	if command, _, _ := strings.Cut(commandSynonyms[args[0]], " "); !c.HasParent() && slices.Contains(names, command) {
 		near = commandSynonyms[args[0]]
 	}

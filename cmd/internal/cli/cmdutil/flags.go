@@ -9,14 +9,15 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"holon/configs"
+	"holon/configs/runtime/loader"
+	"holon/configs/runtime/settingtext"
 )
 
 // AddSettingFlags adds a flag for every setting, so that c accepts the same flags as `holon run`. The help shows only --config and the
 // flags named in visibleFlags. A flag that c already has is not replaced.
 func AddSettingFlags(c *cobra.Command, visibleFlags ...string) {
 	var flags pflag.FlagSet
-	configs.AddFlags(&flags)
+	loader.AddFlags(&flags)
 	flags.VisitAll(func(f *pflag.Flag) { f.Hidden = f.Name != "config" && !slices.Contains(visibleFlags, f.Name) })
 	c.Flags().AddFlagSet(&flags)
 }
@@ -27,7 +28,7 @@ const CommonSettingFlags = "modules http-addr data-dir config database join name
 // AddAllSettingFlags adds a flag for every setting, and shows them all in the help. The help lists the most used flags first, and
 // groups the rest by subject.
 func AddAllSettingFlags(c *cobra.Command) {
-	configs.AddFlags(c.Flags())
+	loader.AddFlags(c.Flags())
 	c.Annotations = map[string]string{flagSectionsKey: "Common flags: " + CommonSettingFlags + ` source output
 Address flags: listen advertise admin-addr health-addr http-* gossip-addr gossip-advertise-port node-*
 Cluster flags: cluster start-alone guarded-modules lb-grace
@@ -45,7 +46,7 @@ type DurationFlag time.Duration
 
 // Set parses a duration in the syntax of the settings. It rejects a negative one.
 func (d *DurationFlag) Set(text string) error {
-	duration, err := configs.ParseDuration(text)
+	duration, err := settingtext.ParseDuration(text)
 	if err != nil || duration < 0 {
 		return errors.New("this is not a lifetime: use 90d, 36h, or 0 for no limit")
 	}

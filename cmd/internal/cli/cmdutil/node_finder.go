@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 // NodeFinder finds the running node that a command is sent to. It holds the values of --admin and --node.
@@ -80,7 +81,7 @@ func (found FoundNodes) MultipleNodesError() error {
 // error if no node runs.
 func (f *NodeFinder) FindAll(c *cobra.Command, e program.CommandEnvironment, readOnly bool) (FoundNodes, error) {
 	s, err := settings.Load(c, e)
-	if _, invalidConfig := errors.AsType[*configs.Error](err); invalidConfig && readOnly && s != nil {
+	if _, invalidConfig := errors.AsType[*loader.Error](err); invalidConfig && readOnly && s != nil {
 		// A running node may be healthy despite an invalid configuration, and finding the node needs only the data dir.
 		fmt.Fprintf(e.Err, "%[1]s: the configuration has an error; see: %[1]s config validate\n", e.Program.Name)
 		err = nil

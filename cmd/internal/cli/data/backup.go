@@ -22,7 +22,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/runtime/backup"
 )
 
@@ -137,7 +137,7 @@ func (b *backupCommand) backUpStoppedNode(c *cobra.Command, e program.CommandEnv
 	if err != nil {
 		return err
 	}
-	log, _, err := telemetry.NewLogger(e, configs.Log{Level: "warn", Format: s.Config.Log.Format})
+	log, _, err := telemetry.NewLogger(e, loader.Log{Level: "warn", Format: s.Config.Log.Format})
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,8 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/redact"
+	"holon/configs/runtime/settingtext"
 	"holon/modules/runtime/backup"
 )
 
@@ -52,7 +53,7 @@ func newBackupVerifyCommand(e program.CommandEnvironment) *cobra.Command {
 	}, &v.reader, v.run)
 	v.reader.at.addFlag(c)
 	c.Flags().Func("max-age", "fail if the backup's data is older than this `duration`, such as 10m or 2d", func(typed string) (err error) {
-		if v.maxAge, err = configs.ParseDuration(typed); err != nil || v.maxAge <= 0 {
+		if v.maxAge, err = settingtext.ParseDuration(typed); err != nil || v.maxAge <= 0 {
 			return fmt.Errorf("%.64q is not an age: use one such as 90s, 2h or 3d", typed)
 		}
 		return nil
@@ -98,7 +99,7 @@ func (v *verifyCommand) verifyBackup(address string, h *archive.History) (err er
 	b, result := &v.reader, verifyResult{Address: address}
 	defer func() {
 		if result.Good = err == nil; err != nil {
-			result.Error = configs.HideSecrets(err.Error())
+			result.Error = redact.Secrets(err.Error())
 		}
 		v.results = append(v.results, result)
 	}()
@@ -151,7 +152,7 @@ func (v *verifyCommand) reportResults(outcomes []error) error {
 	slices.SortStableFunc(failures, func(a, b error) int { return cmp.Compare(code(b), code(a)) })
 	for _, err := range failures[1:] {
 		line, _ := exit.MessageAndCode(err)
-		fmt.Fprintln(v.reader.cmd.ErrOrStderr(), configs.HideSecrets(line))
+		fmt.Fprintln(v.reader.cmd.ErrOrStderr(), redact.Secrets(line))
 	}
 	return failures[0]
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/settings"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/runtime/db/dbcopy"
 )
 
@@ -25,7 +25,7 @@ func TestCopyChecksAllModules(t *testing.T) {
 	_, err := new(dbCopyCommand).checkModules(t.Context(), check, modules, nil)
 	require.ErrorContains(t, err, "of module a cannot be copied")
 	require.ErrorContains(t, err, "of module b cannot be copied")
-	_, err = (&dbCopyCommand{checkOnly: true}).checkModules(t.Context(), check, modules, &settings.Settings{Loaded: &configs.Loaded{}})
+	_, err = (&dbCopyCommand{checkOnly: true}).checkModules(t.Context(), check, modules, &settings.Settings{Loaded: &loader.Loaded{}})
 	require.ErrorContains(t, err, dbcopy.ErrPendingMigrations.Error())
 }
 

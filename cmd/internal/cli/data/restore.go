@@ -21,7 +21,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/runtime/backup"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
@@ -113,7 +113,7 @@ func (r *restoreCommand) reportDryRun(point *archive.RestorePoint, folder string
 // restore copies the backup into the data dir, or finishes an interrupted restore. It then prints the effects.
 func (r *restoreCommand) restore(e program.CommandEnvironment) error {
 	b := &r.reader
-	log, _, err := telemetry.NewLogger(e, configs.Log{Level: "warn", Format: b.settings.Config.Log.Format})
+	log, _, err := telemetry.NewLogger(e, loader.Log{Level: "warn", Format: b.settings.Config.Log.Format})
 	if err != nil {
 		return err
 	}

@@ -10,12 +10,12 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/settings"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 func TestRouteOfARequest(t *testing.T) {
 	t.Parallel()
-	s, err := settings.LoadFrom(testProgram, configs.Sources{File: "none"})
+	s, err := settings.LoadFrom(testProgram, loader.Sources{File: "none"})
 	require.NoError(t, err)
 	own, err := node.InspectGateway(s.WithAllModules())
 	require.NoError(t, err)

@@ -22,7 +22,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/transport/runtime/formats"
 	"holon/transport/runtime/peers/trust"
 )
@@ -139,7 +139,7 @@ func parseModuleList(s *settings.Settings, list string) ([]string, error) {
 	if len(names) == 0 {
 		return nil, errors.New("name the modules that the node runs, as in order-1=order")
 	}
-	if slices.Equal(names, []string{configs.All}) {
+	if slices.Equal(names, []string{loader.All}) {
 		return s.ClusterModules(), nil
 	}
 	for _, name := range names {

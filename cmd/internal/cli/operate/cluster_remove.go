@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/settingtext"
 	"holon/transport/runtime/peers/trust"
 )
 
@@ -172,7 +172,7 @@ func (k *knownNodeNames) similarNames(name string) (near []string) {
 			near = append(near, other)
 		}
 	}
-	if closest := configs.Nearest(name, all); len(near) == 0 && closest != "" {
+	if closest := settingtext.Nearest(name, all); len(near) == 0 && closest != "" {
 		near = append(near, closest)
 	}
 	return near

@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 func newConfigCommand(e program.CommandEnvironment) *cobra.Command {
@@ -130,7 +130,7 @@ func newConfigExportCommand(p program.Program) *cobra.Command {
 		Long: "export is a step of the Dockerfile that new deploy writes. It fails if the file has gained a setting that would not work in a " +
 			"container as it is, such as a secret, a path or a local address.",
 		RunE: func(command *cobra.Command, args []string) error {
-			s, err := settings.LoadFrom(p, configs.Sources{File: args[0]})
+			s, err := settings.LoadFrom(p, loader.Sources{File: args[0]})
 			if s == nil { // validation may fail, because the build has no secrets
 				return err
 			}
@@ -138,7 +138,7 @@ func newConfigExportCommand(p program.Program) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			changes, err := settings.ContainerChanges(s.Loaded, configs.FromFile)
+			changes, err := settings.ContainerChanges(s.Loaded, loader.FromFile)
 			if err != nil {
 				return err
 			}

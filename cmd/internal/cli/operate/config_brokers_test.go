@@ -17,6 +17,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/runtime/kernel"
@@ -98,7 +99,7 @@ func configFile(t *testing.T, text string) string {
 
 func TestOutletsAndInletsReachThePlacement(t *testing.T) {
 	t.Parallel()
-	s, err := settings.LoadFrom(brokerProgram(), configs.Sources{File: configFile(t, `
+	s, err := settings.LoadFrom(brokerProgram(), loader.Sources{File: configFile(t, `
 outlets:
   warehouse:
     topics: [user.deleted, order.*, order.created]
@@ -184,7 +185,7 @@ func TestWrongOutletsAndInlets(t *testing.T) {
 		{file: inlet(""), says: "this program has no setting inlets", program: with(func(p *program.Program) { p.Brokers = p.Brokers[1:2] })},
 	} {
 		p := cmp.Or(row.program, new(brokerProgram()))
-		_, err := settings.LoadFrom(*p, configs.Sources{File: configFile(t, row.file)})
+		_, err := settings.LoadFrom(*p, loader.Sources{File: configFile(t, row.file)})
 		require.ErrorContains(t, err, row.says, row.file)
 		text, code := exit.MessageAndCode(err)
 		require.Equal(t, exit.Config, code, text)
@@ -195,7 +196,7 @@ func TestWrongOutletsAndInlets(t *testing.T) {
 func TestHookWithoutGatewayIsWarnedOf(t *testing.T) {
 	t.Parallel()
 	p := brokerProgram()
-	sources := configs.Sources{File: configFile(t, "inlets: {mail: {topic: post.arrived, bell: }}")}
+	sources := loader.Sources{File: configFile(t, "inlets: {mail: {topic: post.arrived, bell: }}")}
 	s, err := settings.LoadFrom(p, sources)
 	require.NoError(t, err)
 	require.Empty(t, s.Warnings)
@@ -216,7 +217,7 @@ func TestWrongKinds(t *testing.T) {
 		`a kind cannot be named "source"`:               {{Name: "source", Target: pipe.Target}},
 		"want a pointer to a struct":                    {{Name: "empty", Target: func() broker.Target { return nil }}},
 	} {
-		_, err := settings.LoadFrom(program.Program{Brokers: kinds}, configs.Sources{File: "none"})
+		_, err := settings.LoadFrom(program.Program{Brokers: kinds}, loader.Sources{File: "none"})
 		require.ErrorContains(t, err, says)
 	}
 }
@@ -224,7 +225,7 @@ func TestWrongKinds(t *testing.T) {
 func TestModuleNamedOutletsKeepsItsSettings(t *testing.T) {
 	t.Parallel()
 	p := program.Program{Modules: kernel.OpenAll(modules.New(contract.Contract{Module: "outlets"}, modules.Settings(func() *pipe { return new(pipe) })))}
-	sources := configs.Sources{File: configFile(t, "outlets: {queue: q}"), Env: []string{"HOLON_OUTLETS_PASSWORD=x", "HOLON_OUTLETS_ELSE=1"}}
+	sources := loader.Sources{File: configFile(t, "outlets: {queue: q}"), Env: []string{"HOLON_OUTLETS_PASSWORD=x", "HOLON_OUTLETS_ELSE=1"}}
 	s, err := settings.LoadFrom(p, sources)
 	require.NoError(t, err)
 	require.Equal(t, &pipe{Queue: "q", Password: "x"}, s.Sections["outlets"])
@@ -269,7 +270,7 @@ inlets:
   mail: {topic: post.arrived, bell: {queue: q, password: a, password_file: /no/such}}
 `)
 	for placed, says := range map[string]string{"gateway": "", "bank": "inlets.payments.pipe.password_file: ", "post": "inlets.mail.bell.password and password_file"} {
-		s, err := settings.LoadFrom(brokerProgram(), configs.Sources{File: file, Flags: map[string]string{"modules": placed}})
+		s, err := settings.LoadFrom(brokerProgram(), loader.Sources{File: file, Flags: map[string]string{"modules": placed}})
 		require.NoError(t, err)
 		if err = settings.ValidateBrokerCredentials(s); says == "" {
 			require.NoError(t, err)

@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/settingtext"
 	"holon/transport/contract"
 	"holon/transport/runtime/wake"
 )
@@ -182,7 +182,7 @@ func suggestModuleOrNodeName(nodes *cmdutil.ClusterClient, req admin.MoveRequest
 }
 
 func formatSpellingSuggestion(word string, names []string) string {
-	near := configs.Nearest(word, names)
+	near := settingtext.Nearest(word, names)
 	return cmdutil.TextIf(near != "", "  (did you mean "+near+"?)")
 }
 

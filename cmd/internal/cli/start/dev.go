@@ -20,7 +20,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/runtime/kernel"
 )
 
@@ -38,7 +38,7 @@ func newDevCommand(e program.CommandEnvironment) *cobra.Command {
 		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			s, err := settings.Load(c, e)
-			if err == nil && len(s.Placed) == 0 && slices.Contains(s.Config.Modules, configs.None) {
+			if err == nil && len(s.Placed) == 0 && slices.Contains(s.Config.Modules, loader.None) {
 				return exit.UsageError(c, "dev needs modules to run: for a node that waits for holon move, use run -m none")
 			}
 			if plan && err == nil {
@@ -46,7 +46,7 @@ func newDevCommand(e program.CommandEnvironment) *cobra.Command {
 			}
 			// `holon dev` starts despite most errors in the settings, except an invalid flag. A module that this binary lacks may
 			// exist in the source code. An invalid file can be fixed while the command keeps running.
-			if configErr, ok := errors.AsType[*configs.Error](err); plan || ok && configErr.Origin.Layer == configs.FromFlag && configErr.Key != "modules" {
+			if configErr, ok := errors.AsType[*loader.Error](err); plan || ok && configErr.Origin.Layer == loader.FromFlag && configErr.Key != "modules" {
 				return err
 			}
 			o := dev.Options{Name: e.Program.Name, Package: strings.Join(args, ""), Split: split, Flags: changedFlags(c, runFlags), Env: e.Env, Out: e.Out, Err: e.Err}

@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 func newScaffoldDeployCommand(e program.CommandEnvironment) *cobra.Command {
@@ -81,8 +81,8 @@ func describeSettingsForDeploy(d *scaffold.DeployOptions, s *settings.Settings) 
 		d.Warnings = []string{"no configuration file enters the image, because --config or HOLON_CONFIG is none"}
 	}
 	// A variable may hide a value of the file, so the file is read again alone.
-	fileOnly, _ := settings.LoadFrom(s.Program, configs.Sources{File: cmp.Or(s.File, "none")}) // see describeForDeploy
-	changes, fileErr := settings.ContainerChanges(fileOnly.Loaded, configs.FromFile)
+	fileOnly, _ := settings.LoadFrom(s.Program, loader.Sources{File: cmp.Or(s.File, "none")}) // see describeForDeploy
+	changes, fileErr := settings.ContainerChanges(fileOnly.Loaded, loader.FromFile)
 	for _, c := range changes {
 		if c.IsOmitted {
 			d.Settings.Omitted = append(d.Settings.Omitted, c.Key)
@@ -90,7 +90,7 @@ func describeSettingsForDeploy(d *scaffold.DeployOptions, s *settings.Settings) 
 			d.Settings.Kept = append(d.Settings.Kept, c.Key)
 		}
 	}
-	ofVariables, err := settings.ContainerChanges(s.Loaded, configs.FromEnv)
+	ofVariables, err := settings.ContainerChanges(s.Loaded, loader.FromEnv)
 	changes = append(changes, ofVariables...)
 	for _, c := range changes {
 		d.Warnings = append(d.Warnings, c.Key+" "+c.Explanation)
@@ -101,7 +101,7 @@ func describeSettingsForDeploy(d *scaffold.DeployOptions, s *settings.Settings) 
 // describeForDeploy records in d the program's settings, and whether each module needs a database or secrets. Settings that fail
 // validation are tolerated, because a required secret may be missing on the developer's machine.
 func describeForDeploy(d *scaffold.DeployOptions, e program.CommandEnvironment, configFile string) error {
-	s, err := settings.LoadFrom(e.Program, configs.Sources{Env: e.Env, File: configFile})
+	s, err := settings.LoadFrom(e.Program, loader.Sources{Env: e.Env, File: configFile})
 	if s == nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func describeForDeploy(d *scaffold.DeployOptions, e program.CommandEnvironment, 
 			blanks[c.Key] = ""
 		}
 	}
-	withoutSecrets, _ := settings.LoadFrom(e.Program, configs.Sources{File: cmp.Or(s.File, "none"), Program: blanks}) // each module is validated below
+	withoutSecrets, _ := settings.LoadFrom(e.Program, loader.Sources{File: cmp.Or(s.File, "none"), Program: blanks}) // each module is validated below
 	for _, m := range e.Program.Modules {
 		own, ok := withoutSecrets.Sections[m.Name].(interface{ Validate() error })
 		d.Modules = append(d.Modules, scaffold.ModuleRequirements{Name: m.Name, HasDatabase: slices.Contains(storing, m.Name),

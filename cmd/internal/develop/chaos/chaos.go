@@ -15,7 +15,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/redact"
 )
 
 // defaultCustomersDuration is how long the simulated customers send requests, if the user gives neither a load command nor --for.
@@ -144,7 +144,7 @@ func (o Options) commandLine() string {
 	flag := func(name string, values ...string) {
 		for _, value := range values {
 			if value != "" && value != "0s" {
-				args = append(args, "--"+name, terminal.ShellQuote(configs.HideSecrets(value)))
+				args = append(args, "--"+name, terminal.ShellQuote(redact.Secrets(value)))
 			}
 		}
 	}
@@ -161,7 +161,7 @@ func (o Options) commandLine() string {
 		if i == 0 {
 			args = append(args, "--")
 		}
-		args = append(args, terminal.ShellQuote(configs.HideSecrets(arg)))
+		args = append(args, terminal.ShellQuote(redact.Secrets(arg)))
 	}
 	return strings.Join(args, " ")
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"holon/cmd/internal/settings"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/transport/contract"
 )
 
@@ -34,8 +34,8 @@ type StartupPlan struct {
 // NewStartupPlan returns the modules, addresses and files that this binary would use with the settings s.
 func NewStartupPlan(s *settings.Settings) StartupPlan {
 	p := StartupPlan{Modules: slices.Clone(s.Placed), DataDir: s.Config.Data.Dir, Config: s.File, LogFormat: s.Config.Log.Format}
-	p.KeepRequestsUnset = s.Origin("keep_requests").Layer == configs.FromDefault
-	p.StrictUnset = s.Origin("strict").Layer == configs.FromDefault
+	p.KeepRequestsUnset = s.Origin("keep_requests").Layer == loader.FromDefault
+	p.StrictUnset = s.Origin("strict").Layer == loader.FromDefault
 	rank := make(map[string]int)
 	for _, m := range s.Program.Modules {
 		rank[m.Name] = len(m.Needs)

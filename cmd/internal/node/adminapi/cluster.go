@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/node/livemap"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/transport/rpc"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
@@ -144,7 +144,7 @@ func newMember(n cluster.Node, state string) admin.Member {
 // data directory and gossip address.
 func (h *ClusterHandler) CommandSuggester() livemap.CommandSuggester {
 	program := h.Settings.Program.CommandName()
-	isDefault := h.Settings.Origin("data.dir").Layer == configs.FromDefault
+	isDefault := h.Settings.Origin("data.dir").Layer == loader.FromDefault
 	return livemap.CommandSuggester{Program: program, Start: func(module string) string {
 		command := admin.SuggestStartCommand(h.members(), program, module, h.Settings.Config.Data.Dir, isDefault).Command
 		return terminal.AdaptAdvice(command, program, h.Settings.Program.ExplainFlags)

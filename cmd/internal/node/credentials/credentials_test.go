@@ -14,14 +14,14 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/peers/trust"
 )
 
 // nodeSettings returns the settings of a node of a program with three modules.
 func nodeSettings(dir string, placed ...string) *settings.Settings {
-	s := &settings.Settings{Loaded: &configs.Loaded{}, Placed: placed,
+	s := &settings.Settings{Loaded: &loader.Loaded{}, Placed: placed,
 		Program: program.Program{Modules: []kernel.Module{{Name: "gateway"}, {Name: "order"}, {Name: "user"}}}}
 	s.Config.Data.Dir, s.Config.Gossip.Addr = dir, "127.0.0.1:0"
 	return s

@@ -15,7 +15,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/settings"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/transport/runtime/peers/trust"
 )
 
@@ -79,7 +79,7 @@ func TestPreviousNodeNames(t *testing.T) {
 			require.NoError(t, f.WriteFile("token.id", []byte(id)))
 		}
 	}
-	s := &settings.Settings{Loaded: &configs.Loaded{Config: configs.Config{Data: configs.Data{Dir: dir}}}, Placed: []string{"order"}}
+	s := &settings.Settings{Loaded: &loader.Loaded{Config: loader.Config{Data: loader.Data{Dir: dir}}}, Placed: []string{"order"}}
 	require.Equal(t, []string{"earlier", "noted"}, previousNodeNames(s, false))
 	s.JoinToken = token
 	require.Equal(t, []string{"noted"}, previousNodeNames(s, false))

@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/transport/contract"
 	"holon/transport/runtime/peers/trust"
 )
@@ -77,7 +77,7 @@ func (l *Loader) Load(ctx context.Context, nodeDir *datadir.NodeDir) (Credential
 // could create such a certificate anyway.
 func (l *Loader) deriveFromSecret(node string) (Credentials, error) {
 	s := l.Settings
-	if s.Origin(clusterSecretSetting).Layer == configs.FromFlag {
+	if s.Origin(clusterSecretSetting).Layer == loader.FromFlag {
 		l.Log.Warn("every user of this machine can read the cluster secret in the process list", "hint", "set HOLON_CLUSTER_SECRET or HOLON_CLUSTER_SECRET_FILE instead")
 	}
 	read := newSecretReloader(s.Origin(clusterSecretSetting).File, s.Config.ClusterSecret)

@@ -7,7 +7,7 @@ import (
 
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/transport/runtime/peers/trust"
 )
 
@@ -72,7 +72,7 @@ func newSecretReloader(path, initial string) func() (string, error) {
 		if path == "" || time.Now().Before(nextReadAt) {
 			return text, err
 		}
-		content, readErr := configs.ReadSecretFile(path)
+		content, readErr := loader.ReadSecretFile(path)
 		if content == lastRead {
 			text, err, nextReadAt = content, readErr, time.Now().Add(secretReloadInterval)
 		} else {
@@ -91,7 +91,7 @@ func readGossipKeys(s *settings.Settings) (string, error) {
 	if s.Config.Bundle == "" {
 		return "", &exit.Error{Code: exit.Config, Text: setting + " is set without bundle", Next: "leave it out: a node without --bundle gets its gossip key with its certificate"}
 	}
-	keys, err := configs.ReadSecretFile(s.Config.Gossip.KeyFile)
+	keys, err := loader.ReadSecretFile(s.Config.Gossip.KeyFile)
 	if err == nil {
 		err = trust.CheckSecrets(keys)
 	}

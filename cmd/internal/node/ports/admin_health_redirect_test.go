@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/settings"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/runtime/kernel"
 	"holon/transport/web"
 )
@@ -20,7 +20,7 @@ import (
 // TestRedirectStops checks that the stop waits for the request of a client that has just connected.
 func TestRedirectStops(t *testing.T) {
 	t.Parallel()
-	loaded, err := configs.Load(configs.Sources{}, nil)
+	loaded, err := loader.Load(loader.Sources{}, nil)
 	require.NoError(t, err)
 	o := &Opener{Settings: &settings.Settings{Loaded: loaded}, Ports: new(kernel.Ports), Log: slog.New(slog.DiscardHandler)}
 	o.Settings.Config.HTTP.Redirect.Addr = "127.0.0.1:0"

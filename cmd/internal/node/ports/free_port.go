@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/settings/advertise"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 // If a default port is in use, the node adds PortStride to its number and tries again, up to maxPortTries times in all. The step is
@@ -32,7 +32,7 @@ const (
 // continues with higher ports. It skips local ports that --join lists, because other nodes will need them.
 func BindToFreePort(s *settings.Settings, log *slog.Logger, key, addr string, try func(addr string) (taken bool, err error)) error {
 	from := s.Origin(key)
-	explicit := from.Layer != configs.FromDefault && from != s.Origin("listen") // the setting listen gives only the host
+	explicit := from.Layer != loader.FromDefault && from != s.Origin("listen") // the setting listen gives only the host
 	if key == "gossip.addr" && s.Config.Gossip.AdvertisePort != 0 || key == "node.addr" && s.Config.Node.AdvertisePort != 0 {
 		explicit = true // NAT forwards to this port and no other
 	}

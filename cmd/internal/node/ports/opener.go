@@ -10,7 +10,7 @@ import (
 
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/runtime/kernel"
 )
 
@@ -42,7 +42,7 @@ func (o *Opener) inheritOrListen(ctx context.Context, name, addr string) ([]net.
 		}
 		return []net.Listener{ln}, nil
 	}
-	if origin := o.Settings.Origin(name + ".addr"); origin.Layer != configs.FromDefault && addr != all[0].Addr().String() {
+	if origin := o.Settings.Origin(name + ".addr"); origin.Layer != loader.FromDefault && addr != all[0].Addr().String() {
 		o.Log.Warn("a setting is not used, because the service manager passed a socket (LISTEN_FDS)", "setting", name+".addr", "from", origin.String(),
 			"socket", all[0].Addr().String())
 	}

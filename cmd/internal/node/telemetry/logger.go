@@ -14,12 +14,13 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
-	"holon/configs"
+	"holon/configs/runtime/loader"
+	"holon/configs/runtime/redact"
 )
 
 // NewLogger returns a logger that writes text or JSON to standard error or passes its entries to e.Log, and the level that controls it.
 // The logger hides secrets. In commands that a message suggests, it replaces "holon" with the program's own name.
-func NewLogger(e program.CommandEnvironment, l configs.Log) (*slog.Logger, *LogLevel, error) {
+func NewLogger(e program.CommandEnvironment, l loader.Log) (*slog.Logger, *LogLevel, error) {
 	var log *slog.Logger
 	w := e.Err
 	level := &LogLevel{onRevert: func(restored slog.Level) {
@@ -87,7 +88,7 @@ func formatJSONAttr(groups []string, a slog.Attr) slog.Attr {
 // hideSecrets hides the secrets in texts and errors, such as the key in a URL that could not be fetched.
 func hideSecrets(_ []string, a slog.Attr) slog.Attr {
 	text := attrText(a)
-	if hidden := configs.HideSecrets(text); hidden != text {
+	if hidden := redact.Secrets(text); hidden != text {
 		a.Value = slog.StringValue(hidden)
 	}
 	return a
@@ -106,7 +107,7 @@ func formatTextAttr(groups []string, a slog.Attr) slog.Attr {
 }
 
 // IsTextLog reports whether the log format is text, and not JSON. The format auto is text on a terminal.
-func IsTextLog(w io.Writer, l configs.Log) bool {
+func IsTextLog(w io.Writer, l loader.Log) bool {
 	return l.Format == "text" || l.Format == "auto" && terminal.IsTerminal(w)
 }
 

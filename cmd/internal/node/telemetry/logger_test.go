@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/program"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 // TestLogHasNoControlCharacters checks that neither log format passes a control character from a value to the terminal.
@@ -20,7 +20,7 @@ func TestLogHasNoControlCharacters(t *testing.T) {
 	const name = "a\u009b31mb\u202ec\x1b[2Jd"
 	for _, format := range []string{"text", "json"} {
 		var out bytes.Buffer
-		log, _, err := NewLogger(program.CommandEnvironment{Err: &out}, configs.Log{Level: "info", Format: format})
+		log, _, err := NewLogger(program.CommandEnvironment{Err: &out}, loader.Log{Level: "info", Format: format})
 		require.NoError(t, err)
 		log.Info("signed in "+name, slog.String("name", name), slog.Any("err", "x"+name))
 		for _, unseen := range []string{"\u009b", "\u202e", "\x1b"} {

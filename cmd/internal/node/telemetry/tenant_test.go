@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/program"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
@@ -23,7 +23,7 @@ func TestLogNamesTheTenantOnce(t *testing.T) {
 	withTenants := program.Program{Modules: kernel.OpenAll(modules.New(contract.Contract{Module: "shop"}, modules.Tenant(org)))}
 	entry := func(ctx context.Context, p program.Program, ofLogger []any, attrs ...any) string {
 		var out strings.Builder
-		log, _, err := NewLogger(program.CommandEnvironment{Program: p, Err: &out}, configs.Log{Level: "info", Format: "text"})
+		log, _, err := NewLogger(program.CommandEnvironment{Program: p, Err: &out}, loader.Log{Level: "info", Format: "text"})
 		require.NoError(t, err)
 		log.With(ofLogger...).Log(ctx, slog.LevelInfo, "hello", attrs...)
 		_, rest, _ := strings.Cut(out.String(), "hello")

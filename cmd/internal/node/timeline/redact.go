@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"holon/cmd/internal/admin"
-	"holon/configs"
+	"holon/configs/runtime/redact"
 	"holon/transport/runtime/tracedetail"
 	"holon/transport/web"
 )
@@ -73,7 +73,7 @@ func redactText(text string) string { return truncate(maskSecrets(text)) }
 
 // maskSecrets masks the secrets that can be recognized in a text. A body's values are not cut, so that the request can be sent again.
 func maskSecrets(text string) string {
-	text = configs.HideSecrets(text)
+	text = redact.Secrets(text)
 	lower := strings.ToLower(text)
 	for _, secret := range textSecrets {
 		if containsAny(lower, secret.markers) {

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/transport/runtime/encoding/textfile"
 )
 
@@ -27,8 +27,8 @@ var harmlessKeys = []string{"strict", "keep_requests", "ca_file", "guarded_modul
 // systems, unless usedKeys lists them. It disables a key by renaming it, which preserves the file's YAML anchors, line numbers and
 // spelling of values.
 func (s *Settings) readConfigFile(p program.Program, path string, usedKeys []string) error {
-	original, err := settings.LoadFrom(p, configs.Sources{File: path, Flags: map[string]string{"data.dir": os.DevNull}})
-	if configErr, ok := errors.AsType[*configs.Error](err); original == nil || ok && configErr.Key == "" {
+	original, err := settings.LoadFrom(p, loader.Sources{File: path, Flags: map[string]string{"data.dir": os.DevNull}})
+	if configErr, ok := errors.AsType[*loader.Error](err); original == nil || ok && configErr.Key == "" {
 		return err // an error in a single setting is checked later, because that setting may be omitted
 	}
 	var unwantedKeys []string
@@ -48,7 +48,7 @@ func (s *Settings) readConfigFile(p program.Program, path string, usedKeys []str
 		return err
 	}
 	for _, e := range copied.Entries() {
-		if key, _, _ := strings.Cut(e.Key, "."); slices.Contains(unwantedKeys, key) && copied.Origin(e.Key).Layer == configs.FromFile {
+		if key, _, _ := strings.Cut(e.Key, "."); slices.Contains(unwantedKeys, key) && copied.Origin(e.Key).Layer == loader.FromFile {
 			return &exit.Error{Code: exit.Config, Text: path + ": cannot hide the setting " + key + " from the nodes", Next: "remove " + key + " from a copy of the file"}
 		}
 	}

@@ -11,7 +11,8 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/configs/runtime/loader"
+	"holon/configs/runtime/settingtext"
 	"holon/modules/runtime/db/postgres"
 )
 
@@ -145,7 +146,7 @@ func (s *Settings) applySetFlags(p program.Program, sources SettingsSources) err
 		}
 	}
 	for _, key := range keys {
-		if suggestion := configs.Nearest(key, knownKeys); !slices.Contains(knownKeys, key) && suggestion != "" {
+		if suggestion := settingtext.Nearest(key, knownKeys); !slices.Contains(knownKeys, key) && suggestion != "" {
 			return usageError("--set %s: unknown setting (did you mean %s?)", key, suggestion)
 		} else if !slices.Contains(knownKeys, key) {
 			return usageError("--set %s: unknown setting", key)
@@ -178,7 +179,7 @@ func (s *Settings) loadForValidation(p program.Program, originalPath string) (*s
 	if err := os.WriteFile(path, s.configYAML, 0o600); err != nil {
 		return nil, err
 	}
-	loaded, err := settings.LoadFrom(p, configs.Sources{File: path, Env: s.toEnvVariables(""), Flags: map[string]string{"data.dir": dir}})
+	loaded, err := settings.LoadFrom(p, loader.Sources{File: path, Env: s.toEnvVariables(""), Flags: map[string]string{"data.dir": dir}})
 	if err != nil {
 		err = &exit.Error{Code: exit.Config, Text: strings.ReplaceAll(err.Error(), path, originalPath)}
 	}

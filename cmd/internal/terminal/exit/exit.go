@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/runtime/formats"
@@ -53,8 +53,8 @@ type refusedRelease interface {
 
 // MessageAndCode returns the message to print for err, and the exit code.
 func MessageAndCode(err error) (string, int) {
-	if _, ok := errors.AsType[*configs.Error](err); ok {
-		return err.Error(), Config // a configs.Error already has its position and next step
+	if _, ok := errors.AsType[*loader.Error](err); ok {
+		return err.Error(), Config // a loader.Error already has its position and next step
 	}
 	code, next := Failed, ""
 	locked, isLocked := errors.AsType[*storage.LockedError](err)

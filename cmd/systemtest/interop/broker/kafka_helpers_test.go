@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/broker"
 	"holon/modules/broker/kafka"
 	"holon/transport/runtime/delivery/model"
@@ -43,7 +43,7 @@ func kafkaConfigFile(t *testing.T, fields string) string {
 }
 
 func kafkaLoadSettings(file string, into any) error {
-	_, err := configs.Load(configs.Sources{File: file}, []string{"kafka"}, configs.Section{Key: "kafka", Into: into})
+	_, err := loader.Load(loader.Sources{File: file}, []string{"kafka"}, loader.Section{Key: "kafka", Into: into})
 	return err
 }
 

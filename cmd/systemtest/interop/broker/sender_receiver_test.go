@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/broker"
 	"holon/transport/runtime/delivery/model"
 )
@@ -32,7 +32,7 @@ func (k kindClient) loadSettings(t *testing.T, into any, group string) error {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "holon.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(group), 0o600))
-	_, err := configs.Load(configs.Sources{File: file}, []string{k.Name}, configs.Section{Key: k.Name, Into: into})
+	_, err := loader.Load(loader.Sources{File: file}, []string{k.Name}, loader.Section{Key: k.Name, Into: into})
 	return err
 }
 

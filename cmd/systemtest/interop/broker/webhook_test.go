@@ -24,7 +24,7 @@ import (
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
 	"github.com/stretchr/testify/require"
 
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules/broker"
 	"holon/modules/broker/webhook"
 	"holon/transport/events"
@@ -35,7 +35,7 @@ import (
 func loadBrokerSettings(t testing.TB, into any, group string) error {
 	t.Helper()
 	key, _, _ := strings.Cut(group, ":")
-	_, err := configs.Load(configs.Sources{File: writeTempFile(t, group)}, nil, configs.Section{Key: key, Into: into})
+	_, err := loader.Load(loader.Sources{File: writeTempFile(t, group)}, nil, loader.Section{Key: key, Into: into})
 	return err
 }
 

@@ -26,7 +26,7 @@ import (
 	twilio "github.com/twilio/twilio-go/client"
 	"go.uber.org/goleak"
 
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/broker/webhook"
@@ -101,7 +101,7 @@ func builtInHook(t *testing.T, sender, secret string) broker.Hook {
 	t.Helper()
 	file, hook := filepath.Join(t.TempDir(), "holon.yaml"), webhook.Kind().Hook()
 	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, "webhook: {sender: %s, secret: %q}", sender, secret), 0o600))
-	_, err := configs.Load(configs.Sources{File: file}, nil, configs.Section{Key: "webhook", Into: hook})
+	_, err := loader.Load(loader.Sources{File: file}, nil, loader.Section{Key: "webhook", Into: hook})
 	require.NoError(t, err)
 	return hook
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"holon/configs"
+	"holon/configs/runtime/redact"
 )
 
 // No printed form of an address contains its password. Each password here contains "hunter".
@@ -68,7 +68,7 @@ func TestPasswordsAreRedacted(t *testing.T) {
 			require.NotContains(t, c.Where(), "hunter")
 			require.True(t, HasPassword(address))
 			require.False(t, HasPassword(want.redacted))
-			require.NotContains(t, configs.HideSecrets(strings.ReplaceAll(address, "%77", "w")), "hunter")
+			require.NotContains(t, redact.Secrets(strings.ReplaceAll(address, "%77", "w")), "hunter")
 		})
 	}
 }
@@ -88,7 +88,7 @@ func TestAddressesWithAnAt(t *testing.T) {
 			require.NoError(t, err, address)
 			require.Equal(t, want, c.pgx.User+" at "+c.Where())
 		}
-		require.Equal(t, Redact(address), configs.HideSecrets(Redact(address)), "a hint must stay fit to be typed")
+		require.Equal(t, Redact(address), redact.Secrets(Redact(address)), "a hint must stay fit to be typed")
 	}
 }
 

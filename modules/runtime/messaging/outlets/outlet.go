@@ -11,7 +11,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"holon/configs"
+	"holon/configs/runtime/redact"
 	"holon/modules/broker"
 	"holon/modules/runtime/work/eventlog"
 	"holon/transport/runtime/delivery/model"
@@ -198,13 +198,13 @@ func sanitizeSendError(ctx context.Context, err error) error {
 	if err == nil || ctx.Err() == nil {
 		return redactSecrets(err)
 	}
-	return errors.New("the broker has not confirmed in time: " + configs.HideSecrets(err.Error()))
+	return errors.New("the broker has not confirmed in time: " + redact.Secrets(err.Error()))
 }
 
 // redactedError wraps an error and hides the secrets in its text, such as a password in a URL.
 type redactedError struct{ error }
 
-func (e redactedError) Error() string { return configs.HideSecrets(e.error.Error()) }
+func (e redactedError) Error() string { return redact.Secrets(e.error.Error()) }
 
 func (e redactedError) Unwrap() error { return e.error }
 

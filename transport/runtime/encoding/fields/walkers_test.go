@@ -18,7 +18,7 @@ var allowedWalkers = []string{
 	"transport/runtime/encoding/fields/fields.go: fieldsOf",
 
 	// settings
-	"configs/schema.go: addStruct",
+	"configs/runtime/loader/schema.go: addStruct",
 
 	// the parameters of constructors, and the functions in a client
 	"modules/runtime/kernel/clients/clients.go: nilFunctionTypes",

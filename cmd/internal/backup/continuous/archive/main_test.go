@@ -10,7 +10,7 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/archive/archivetest"
 	"holon/cmd/internal/backup/continuous/target"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,7 +27,7 @@ func histories(t *testing.T, address string, only ...string) []*archive.History 
 func catalog(t *testing.T, address string) *archive.Catalog {
 	t.Helper()
 	open := func(address string) (*target.Target, error) {
-		opened, err := target.Open(address, configs.Backup{}, nil, nil)
+		opened, err := target.Open(address, loader.Backup{}, nil, nil)
 		require.NoError(t, err)
 		t.Cleanup(opened.Close)
 		return opened, nil

@@ -16,7 +16,7 @@ import (
 
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/cmd/internal/backup/continuous/target/targettest"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 // modes returns the permissions of all files and folders below dir.
@@ -49,7 +49,7 @@ func TestFolderIsPrivateAndRemovesLeftovers(t *testing.T) {
 func TestVanishedMountIsNotFilledIn(t *testing.T) {
 	t.Parallel()
 	root := filepath.Join(t.TempDir(), "backup")
-	to, err := target.Open(root, configs.Backup{}, nil, nil)
+	to, err := target.Open(root, loader.Backup{}, nil, nil)
 	require.NoError(t, err)
 	defer to.Close()
 	allFail := func(want string) {

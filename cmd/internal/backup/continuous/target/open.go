@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 // Open returns the backup storage at an address: a folder's path, file:///folder or s3://bucket/prefix. It validates the address and
@@ -18,7 +18,7 @@ import (
 // If roots is nil, the system's certificate authorities are used.
 //
 // A folder must exist when it is used. It is never created, because its absence may mean that a disk is not mounted.
-func Open(address string, settings configs.Backup, env []string, roots *x509.CertPool) (*Target, error) {
+func Open(address string, settings loader.Backup, env []string, roots *x509.CertPool) (*Target, error) {
 	scheme, location, isURL := strings.Cut(address, "://")
 	var b backend
 	var err error

@@ -8,13 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/backup/continuous/target"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 // These tests only call Open, which sends no request. So the hosts in them are never contacted.
 
-func s3(endpoint string) configs.BackupS3 {
-	return configs.BackupS3{Endpoint: endpoint, AccessKey: "access", SecretKey: "hunter2"}
+func s3(endpoint string) loader.BackupS3 {
+	return loader.BackupS3{Endpoint: endpoint, AccessKey: "access", SecretKey: "hunter2"}
 }
 
 func TestAddresses(t *testing.T) {
@@ -28,7 +28,7 @@ func TestAddresses(t *testing.T) {
 		"s3://bucket":         {"s3://bucket/a/b", "s3://bucket/a/b?endpoint=https://s3.invalid&region=us-east-1"},
 		"S3://bucket/x/my y/": {"s3://bucket/x/my y/a/b", "s3://bucket/x/my%20y/a/b?endpoint=https://s3.invalid&region=us-east-1"},
 	} {
-		opened, err := target.Open(address, configs.Backup{S3: s3("s3.invalid")}, nil, nil)
+		opened, err := target.Open(address, loader.Backup{S3: s3("s3.invalid")}, nil, nil)
 		require.NoError(t, err, address)
 		require.Equal(t, want, [2]string{opened.Sub("a", "b").String(), opened.Sub("a", "b").LitestreamURL()})
 	}
@@ -39,7 +39,7 @@ func TestBadAddressesAndSettings(t *testing.T) {
 	good := s3("https://s3.invalid")
 	for _, c := range []struct {
 		address  string
-		settings configs.BackupS3
+		settings loader.BackupS3
 		want     string
 	}{
 		{"", good, "the address is empty"},
@@ -59,13 +59,13 @@ func TestBadAddressesAndSettings(t *testing.T) {
 		{"s3://bucket", s3("https://access:hunter2@s3.invalid"), "without keys, bucket or path"},
 		{"s3://bucket", s3("ftp://s3.invalid"), "must be a URL"},
 		{"s3://bucket", s3("http://s3.invalid"), "to s3.invalid without TLS"},
-		{"s3://bucket", configs.BackupS3{Region: "a.invalid/"}, "such as eu-central-1"},
-		{"s3://bucket", configs.BackupS3{Endpoint: good.Endpoint}, "there are no keys"},
-		{"s3://bucket", configs.BackupS3{Endpoint: good.Endpoint, SecretKey: "hunter2", UseRole: true}, "remove the keys, or use_role"},
-		{"s3://bucket", configs.BackupS3{Endpoint: good.Endpoint, SecretKey: "hunter2"}, "only one of"},
-		{"s3://bucket", configs.BackupS3{Endpoint: good.Endpoint, AccessKey: "access", SecretKey: "hunter2\n"}, "a line end"},
+		{"s3://bucket", loader.BackupS3{Region: "a.invalid/"}, "such as eu-central-1"},
+		{"s3://bucket", loader.BackupS3{Endpoint: good.Endpoint}, "there are no keys"},
+		{"s3://bucket", loader.BackupS3{Endpoint: good.Endpoint, SecretKey: "hunter2", UseRole: true}, "remove the keys, or use_role"},
+		{"s3://bucket", loader.BackupS3{Endpoint: good.Endpoint, SecretKey: "hunter2"}, "only one of"},
+		{"s3://bucket", loader.BackupS3{Endpoint: good.Endpoint, AccessKey: "access", SecretKey: "hunter2\n"}, "a line end"},
 	} {
-		_, err := target.Open(c.address, configs.Backup{S3: c.settings}, nil, nil)
+		_, err := target.Open(c.address, loader.Backup{S3: c.settings}, nil, nil)
 		require.ErrorContains(t, err, c.want, "%+v", c)
 		require.NotContains(t, err.Error(), "hunter2")
 	}
@@ -74,14 +74,14 @@ func TestBadAddressesAndSettings(t *testing.T) {
 func TestSettingsWinOverVariables(t *testing.T) {
 	t.Parallel()
 	env := []string{"AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=key", "AWS_SESSION_TOKEN=token", "AWS_DEFAULT_REGION=eu-west-1"}
-	endpoint := func(settings configs.BackupS3, more ...string) string {
-		opened, err := target.Open("s3://bucket", configs.Backup{S3: settings}, append(more, env...), nil)
+	endpoint := func(settings loader.BackupS3, more ...string) string {
+		opened, err := target.Open("s3://bucket", loader.Backup{S3: settings}, append(more, env...), nil)
 		require.NoError(t, err)
 		return strings.Join(opened.Endpoint(), " ")
 	}
-	require.Equal(t, "https://s3.eu-west-1.amazonaws.com eu-west-1 id key token", endpoint(configs.BackupS3{}))
+	require.Equal(t, "https://s3.eu-west-1.amazonaws.com eu-west-1 id key token", endpoint(loader.BackupS3{}))
 	require.Equal(t, "http://localhost:9 auto id key token",
-		endpoint(configs.BackupS3{}, "AWS_REGION=auto", "AWS_ENDPOINT_URL=https://all.invalid", "AWS_ENDPOINT_URL_S3=http://localhost:9/"))
+		endpoint(loader.BackupS3{}, "AWS_REGION=auto", "AWS_ENDPOINT_URL=https://all.invalid", "AWS_ENDPOINT_URL_S3=http://localhost:9/"))
 	own := s3("http://own.invalid")
 	own.Region, own.Insecure = "home", true
 	require.Equal(t, "http://own.invalid home access hunter2 ", endpoint(own, "AWS_ENDPOINT_URL=https://all.invalid"))
@@ -93,7 +93,7 @@ func FuzzOpen(f *testing.F) {
 		f.Add(address, "https://s3.invalid:9000")
 	}
 	f.Fuzz(func(t *testing.T, address, endpoint string) {
-		settings := configs.Backup{S3: s3(endpoint)}
+		settings := loader.Backup{S3: s3(endpoint)}
 		opened, err := target.Open(address, settings, nil, nil)
 		if err != nil {
 			return

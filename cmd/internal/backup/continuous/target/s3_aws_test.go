@@ -12,7 +12,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/stretchr/testify/require"
 
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 // These tests call ServeInMemory before the first request. So the hosts in them are never contacted.
@@ -103,7 +103,7 @@ func TestRequestsGoToTheNamedRegionOrEndpoint(t *testing.T) {
 
 func TestEndpointWithoutTLSKeepsItsHost(t *testing.T) {
 	t.Parallel()
-	to := open(t, "s3://my.bucket", configs.BackupS3{Endpoint: "http://s3.me-west-1.amazonaws.com", Insecure: true, AccessKey: "a", SecretKey: "b"}, nil)
+	to := open(t, "s3://my.bucket", loader.BackupS3{Endpoint: "http://s3.me-west-1.amazonaws.com", Insecure: true, AccessKey: "a", SecretKey: "b"}, nil)
 	to.ServeInMemory(func(w http.ResponseWriter, r *http.Request) {
 		require.Equal(t, "http://my.bucket.s3.me-west-1.amazonaws.com/small", r.URL.String()) //nolint:testifylint // as above
 		requireSignature(t, r, aws.Credentials{AccessKeyID: "a", SecretAccessKey: "b"}, "me-west-1")

@@ -14,7 +14,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 // s3Config holds the validated address, endpoint and credentials of an S3 target.
@@ -28,7 +28,7 @@ type s3Config struct {
 	roots                       *x509.CertPool
 }
 
-func openS3(location string, settings configs.BackupS3, env []string, roots *x509.CertPool) (backend, error) {
+func openS3(location string, settings loader.BackupS3, env []string, roots *x509.CertPool) (backend, error) {
 	config := s3Config{roots: roots}
 	if err := config.setAddress(location); err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func (c *s3Config) setAddress(location string) error {
 
 var regionPattern = regexp.MustCompile(`^[A-Za-z0-9_-]{1,63}$`)
 
-func (c *s3Config) setEndpoint(settings configs.BackupS3, env []string) error {
+func (c *s3Config) setEndpoint(settings loader.BackupS3, env []string) error {
 	c.region = cmp.Or(settings.Region, lookupEnv(env, "AWS_REGION"), lookupEnv(env, "AWS_DEFAULT_REGION"))
 	if c.region != "" && !regionPattern.MatchString(c.region) {
 		return errors.New("backup.s3.region (or AWS_REGION) must be a name such as eu-central-1")
@@ -92,7 +92,7 @@ func (c *s3Config) setEndpoint(settings configs.BackupS3, env []string) error {
 
 // setKeys takes the access key and the secret key either from the settings or from the environment. It never mixes the two sources,
 // because their values would not match. A role replaces both.
-func (c *s3Config) setKeys(settings configs.BackupS3, env []string) error {
+func (c *s3Config) setKeys(settings loader.BackupS3, env []string) error {
 	if settings.UseRole {
 		return c.setRole(settings)
 	}

@@ -13,7 +13,8 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"holon/configs"
+	"holon/configs/runtime/loader"
+	"holon/configs/runtime/redact"
 )
 
 const (
@@ -39,7 +40,7 @@ type roleProvider struct {
 }
 
 // setRole prepares the role's credentials, without sending a request. It reads the environment of the process, as the library does.
-func (c *s3Config) setRole(settings configs.BackupS3) error {
+func (c *s3Config) setRole(settings loader.BackupS3) error {
 	if settings.AccessKey+settings.SecretKey != "" {
 		return errors.New("backup.s3.use_role is set together with backup.s3.access_key or backup.s3.secret_key: remove the keys, or use_role")
 	}
@@ -49,7 +50,7 @@ func (c *s3Config) setRole(settings configs.BackupS3) error {
 	switch {
 	case os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
 		p.Endpoint = cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), os.Getenv("AWS_ENDPOINT_URL"), "https://"+awsHost("sts", cmp.Or(os.Getenv("AWS_REGION"), c.region)))
-		p.source, p.advice = "STS at "+configs.HideSecrets(p.Endpoint), "check AWS_WEB_IDENTITY_TOKEN_FILE, AWS_ROLE_ARN and the role's trust policy"
+		p.source, p.advice = "STS at "+redact.Secrets(p.Endpoint), "check AWS_WEB_IDENTITY_TOKEN_FILE, AWS_ROLE_ARN and the role's trust policy"
 	case os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")+os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "":
 		p.source, p.advice = "the container's agent", "check the task's role, or the pod's identity association"
 		p.transport.Proxy = nil // a proxy cannot reach this machine's agent, and must not see the credentials

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/backup/continuous/target"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
 // These tests call ServeInMemory before the first request, so they cannot reach a metadata service or STS. They do not run in parallel,
@@ -36,7 +36,7 @@ func setAWSVariables(t *testing.T, env ...string) {
 }
 
 func openWithRole(t *testing.T, region string, handler http.HandlerFunc) *target.Target {
-	to, err := target.Open("s3://bucket", configs.Backup{S3: configs.BackupS3{Region: region, UseRole: true}}, os.Environ(), nil)
+	to, err := target.Open("s3://bucket", loader.Backup{S3: loader.BackupS3{Region: region, UseRole: true}}, os.Environ(), nil)
 	require.NoError(t, err)
 	t.Cleanup(to.Close)
 	to.ServeInMemory(handler)
@@ -172,10 +172,10 @@ func TestRoleErrors(t *testing.T) {
 
 func TestRoleIsUsedOnlyWhenAskedFor(t *testing.T) {
 	setAWSVariables(t, "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=/v2/credentials/1", "AWS_REGION=eu-west-1")
-	_, err := target.Open("s3://bucket", configs.Backup{}, os.Environ(), nil)
+	_, err := target.Open("s3://bucket", loader.Backup{}, os.Environ(), nil)
 	require.ErrorContains(t, err, "set backup.s3.use_role")
 
 	setAWSVariables(t, "AWS_EC2_METADATA_DISABLED=true", "AWS_REGION=eu-west-1")
-	_, err = target.Open("s3://bucket", configs.Backup{S3: configs.BackupS3{UseRole: true}}, os.Environ(), nil)
+	_, err = target.Open("s3://bucket", loader.Backup{S3: loader.BackupS3{UseRole: true}}, os.Environ(), nil)
 	require.ErrorContains(t, err, "AWS_EC2_METADATA_DISABLED forbids")
 }

@@ -20,12 +20,12 @@ import (
 
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/cmd/internal/backup/continuous/target/targettest"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 )
 
-func open(t *testing.T, address string, settings configs.BackupS3, roots *x509.CertPool) *target.Target {
+func open(t *testing.T, address string, settings loader.BackupS3, roots *x509.CertPool) *target.Target {
 	t.Helper()
-	opened, err := target.Open(address, configs.Backup{S3: settings}, nil, roots)
+	opened, err := target.Open(address, loader.Backup{S3: settings}, nil, roots)
 	require.NoError(t, err)
 	t.Cleanup(opened.Close)
 	opened.SetPartSize(minPartSize)
@@ -198,7 +198,7 @@ func TestOwnAuthorityAndSessionToken(t *testing.T) {
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Certificate())
 	env := []string{"AWS_ENDPOINT_URL=" + server.URL, "AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=key", "AWS_SESSION_TOKEN=token"}
-	to, err := target.Open("s3://bucket/holon", configs.Backup{}, env, roots)
+	to, err := target.Open("s3://bucket/holon", loader.Backup{}, env, roots)
 	require.NoError(t, err)
 	defer to.Close()
 	require.Equal(t, "/bucket/holon/a token", read(t, to, "a", 0, 0))

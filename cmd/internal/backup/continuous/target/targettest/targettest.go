@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/backup/continuous/target"
-	"holon/configs"
+	"holon/configs/runtime/loader"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -36,7 +36,7 @@ type Bucket struct {
 	// Address is s3://bucket/prefix.
 	Address string
 	// Settings holds the address, the endpoint and the keys. All other settings have their defaults.
-	Settings configs.Backup
+	Settings loader.Backup
 	// Env holds the endpoint, the region and the keys as AWS variables, for holon and for Litestream.
 	Env []string
 	*FaultProxy
@@ -75,9 +75,9 @@ func NewS3Bucket(t testing.TB) *Bucket {
 // NewBucket returns a new, empty prefix on the server.
 func (s *S3Server) NewBucket(t testing.TB) *Bucket {
 	t.Helper()
-	b := &Bucket{Address: "s3://" + bucketName + "/" + strings.ToLower(rand.Text()[:10]), FaultProxy: newFaultProxy(t, s.addr), Settings: configs.Default().Backup}
+	b := &Bucket{Address: "s3://" + bucketName + "/" + strings.ToLower(rand.Text()[:10]), FaultProxy: newFaultProxy(t, s.addr), Settings: loader.Default().Backup}
 	b.Settings.To = b.Address
-	b.Settings.S3 = configs.BackupS3{Endpoint: "http://" + b.listener.Addr().String(), Region: region, AccessKey: accessKey, SecretKey: secretKey}
+	b.Settings.S3 = loader.BackupS3{Endpoint: "http://" + b.listener.Addr().String(), Region: region, AccessKey: accessKey, SecretKey: secretKey}
 	b.Env = []string{"AWS_ENDPOINT_URL=" + b.Settings.S3.Endpoint, "AWS_REGION=" + region, "AWS_ACCESS_KEY_ID=" + accessKey,
 		"AWS_SECRET_ACCESS_KEY=" + secretKey, "AWS_EC2_METADATA_DISABLED=true"}
 	return b
@@ -92,10 +92,10 @@ func (b *Bucket) Open(t testing.TB) *target.Target {
 // NewFolderTarget returns an empty folder as a target, which is closed when the test ends.
 func NewFolderTarget(t testing.TB) *target.Target {
 	t.Helper()
-	return open(t, t.TempDir(), configs.Backup{})
+	return open(t, t.TempDir(), loader.Backup{})
 }
 
-func open(t testing.TB, address string, settings configs.Backup) *target.Target {
+func open(t testing.TB, address string, settings loader.Backup) *target.Target {
 	t.Helper()
 	opened, err := target.Open(address, settings, nil, nil)
 	require.NoError(t, err)
