@@ -1,7 +1,7 @@
-// Package configs loads and validates the settings of a node and of its modules.
+// Package configs has what a module needs to declare and validate its own settings.
 //
-// A flag overrides a HOLON_* variable, which overrides the YAML file, which overrides the default. An unknown key or a bad value is an
-// [loader.Error] that shows where it was set.
+// A flag overrides a HOLON_* variable, which overrides the YAML file, which overrides the default. An unknown key or a bad value stops
+// the start, with an error that shows where it was set.
 //
 // # Declare a module's settings
 //
@@ -17,7 +17,7 @@
 //		return configs.Between("timeout", s.Timeout, time.Second, time.Minute)
 //	}
 //
-// The Validate method is optional. [Invalid], [Between], [OneOf] and [Address] make its errors.
+// The Validate method is optional. [Invalid], [Between], [OneOf] and [Address] make its errors. [Item] names an item of a list.
 //
 // These tags describe a field:
 //   - yaml is the setting's name. It is required.
@@ -25,9 +25,10 @@
 //   - secret:"true" masks the value in all output, and lets the value come from a file.
 //   - secret:"optional" does the same, but holon new deploy mounts a file for the setting only if it is set.
 //
-// A field may be a string, bool, signed integer, float64, time.Duration, [Bytes] or []string, or any type that implements
+// A field may be a string, bool, signed integer, float64, time.Duration, [Bytes], [AutoBool] or []string, or any type that implements
 // encoding.TextMarshaler and encoding.TextUnmarshaler. A nested struct is a group of settings. A slice of structs is a list of groups,
 // which only the file can set.
 //
-// docs/reference/settings.md has the rules for names, variables, secrets and YAML. A module does not need the package's other names.
+// docs/reference/settings.md has the rules for names, variables, secrets and YAML. The folder examples has configuration and deployment
+// files to copy.
 package configs

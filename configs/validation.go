@@ -16,7 +16,7 @@ import (
 //
 //	configs.Invalid("retries", "must be even, not %d", n)
 //
-// A Validate method may combine several such errors with errors.Join. [loader.Load] adds where each value was set. Do not put a secret into
+// A Validate method may combine several such errors with errors.Join. The node adds where each value was set. Do not put a secret into
 // the text.
 func Invalid(key, format string, args ...any) error {
 	return &settingtext.InvalidError{Key: key, Message: fmt.Sprintf(format, args...)}
@@ -34,7 +34,7 @@ func Between[T cmp.Ordered](key string, v, lo, hi T) error {
 }
 
 // OneOf returns nil if v is one of the allowed values. Otherwise it returns an [Invalid] error that lists them. If the setting differs
-// from an allowed value only in case, [loader.Load] corrects it and validates again.
+// from an allowed value only in case, the node corrects it and validates again.
 func OneOf(key, v string, allowed ...string) error {
 	if slices.Contains(allowed, v) {
 		return nil

@@ -1,4 +1,4 @@
-// Package settings loads a program's configuration, and derives from it what a node needs to start. Package configs does the parsing.
+// Package settings loads a program's configuration, and derives from it what a node needs to start. Package loader does the parsing.
 //
 // [Load] returns [Settings], which adds the sections of the program's modules and the list of modules to run. The other files each
 // derive one thing from it:

@@ -15,16 +15,6 @@ import (
 	"holon/configs/runtime/redact"
 )
 
-// [Load], which package cmd calls, reads [Sources] into [Config], which holds the node's own settings, and into one [Section] for each
-// module. In a [Named] section, such as outlets, the user chooses the names of the groups. [AddFlags] defines the flags, and [Reference]
-// generates a file that documents every setting.
-//
-// Load first indexes the structs (schema.go). It then applies the file (yaml_parser.go, yaml_decoder.go), the variables (env.go) and
-// the flags (flags.go), and validates the result (validation.go). The folder examples has configuration and deployment files to copy.
-//
-// This package reads the variables itself, with the same code as the flags and the file. That code is needed anyway, to report unknown
-// settings and for "holon config show". A library would add a second set of rules for names and error messages.
-
 // Sources holds the inputs of [Load]. Load does not read the process's environment or arguments by itself.
 type Sources struct {
 	// Flags maps the key of a setting to the text of its flag. It has only the flags that the user typed; see [Typed].

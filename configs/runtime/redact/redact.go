@@ -1,3 +1,4 @@
+// Package redact hides the secrets in errors, log lines and other output.
 package redact
 
 import (

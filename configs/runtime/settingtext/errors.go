@@ -1,11 +1,11 @@
 package settingtext
 
-// InvalidError is the error that Invalid returns. Load converts it to an Error, and adds where the bad value was set.
+// InvalidError is the error that configs.Invalid returns. The loader adds where the bad value was set.
 type InvalidError struct {
 	Key     string
 	Message string
 	Hint    string
-	// Given is a value that was rejected only for its upper or lower case, such as "JSON". The field corrected is its allowed
+	// Given is a value that was rejected only for its upper or lower case, such as "JSON". Corrected is its allowed
 	// spelling, such as "json". Both are empty for any other error.
 	Given, Corrected string
 }

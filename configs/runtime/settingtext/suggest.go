@@ -2,6 +2,7 @@ package settingtext
 
 import "strings"
 
+// DidYouMean returns the hint that suggests a name.
 func DidYouMean(name string) string { return `did you mean "` + name + `"?` }
 
 // Nearest returns the candidate that the user most likely meant by a mistyped word, or "" if no candidate is similar. It ignores case.

@@ -1,3 +1,4 @@
+// Package settingtext parses and formats the values of settings, and words the errors about them. Packages configs and loader share it.
 package settingtext
 
 import (
@@ -42,6 +43,7 @@ func ParseDuration(text string) (time.Duration, error) {
 
 var hostLabelPattern = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?$`)
 
+// IsValidHost reports whether host is empty, an IP address or a well-formed host name.
 func IsValidHost(host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil || host == "" {
 		return true

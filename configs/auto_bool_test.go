@@ -1,4 +1,4 @@
-package loader_test
+package configs_test
 
 import (
 	"testing"
