@@ -15,6 +15,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
@@ -27,7 +28,7 @@ import (
 
 // notebook is the table of a toy with a database.
 type notebook struct {
-	q *storage.Queries[storage.DBTX]
+	q *storage.Queries[sqlconn.DBTX]
 }
 
 // withNotebook gives a toy a database and its *notebook.
@@ -38,11 +39,11 @@ func withNotebook() modules.Option {
 }
 
 func newNotebook(db *storage.DB) *notebook {
-	return &notebook{storage.Bind(db, func(_ context.Context, on storage.DBTX) (storage.DBTX, error) { return on, nil })}
+	return &notebook{storage.Bind(db, func(_ context.Context, on sqlconn.DBTX) (sqlconn.DBTX, error) { return on, nil })}
 }
 
 func (n *notebook) write(ctx context.Context, text string) error {
-	return n.q.Write(ctx, func(ctx context.Context, on storage.DBTX) error {
+	return n.q.Write(ctx, func(ctx context.Context, on sqlconn.DBTX) error {
 		_, err := on.ExecContext(ctx, "INSERT INTO notes (id) VALUES (?)", text)
 		return err
 	})
@@ -50,7 +51,7 @@ func (n *notebook) write(ctx context.Context, text string) error {
 
 func (n *notebook) read(t *testing.T) (all string) {
 	t.Helper()
-	require.NoError(t, n.q.Read(t.Context(), func(ctx context.Context, on storage.DBTX) error {
+	require.NoError(t, n.q.Read(t.Context(), func(ctx context.Context, on sqlconn.DBTX) error {
 		return on.QueryRowContext(ctx, "SELECT group_concat(id, ', ') FROM notes").Scan(&all)
 	}))
 	return all

@@ -25,8 +25,8 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/kernel"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/runtime/testkit/testenv"
@@ -291,7 +291,7 @@ func TestEventMiddlewareSeesEachEvent(t *testing.T) {
 		w := &tower{}
 		all := slices.Concat([]modules.Module{w.module()}, modules.Middleware{Events: []message.HandlerMiddleware{noting("program")}}.Wrap(town))
 		n := modulestest.Start(t, mode, all)
-		require.NoError(t, w.sql.Write(t.Context(), func(ctx context.Context, _ storage.DBTX) error {
+		require.NoError(t, w.sql.Write(t.Context(), func(ctx context.Context, _ sqlconn.DBTX) error {
 			return errors.Join(w.outbox.Publish(ctx, rang.Fact(ring{Bell: "a", N: 1})), w.outbox.Publish(ctx, rang.Fact(ring{Bell: "a", N: 2})))
 		}))
 		n.AwaitEvents(t)

@@ -17,6 +17,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
@@ -60,7 +61,7 @@ func (tr *trade) shop() modules.Module {
 			return []rpc.Handler{
 				rpc.Handle(shopPing, func(context.Context, ping) (pong, error) { return pong{}, nil }),
 				rpc.Handle(sell, func(ctx context.Context, r ring) (pong, error) {
-					return pong{}, b.q.Write(ctx, func(ctx context.Context, _ storage.DBTX) error { return o.Publish(ctx, sold.Fact(r)) })
+					return pong{}, b.q.Write(ctx, func(ctx context.Context, _ sqlconn.DBTX) error { return o.Publish(ctx, sold.Fact(r)) })
 				}),
 			}
 		}), modules.Subscribe(shopSubscriber, modules.On(booked, func(ctx context.Context, r ring) error {

@@ -15,6 +15,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
@@ -31,7 +32,7 @@ CREATE FUNCTION lack(i int) RETURNS text LANGUAGE plpgsql AS $$ BEGIN
 END $$;
 -- +goose StatementEnd`
 
-func readUntilShortage(ctx context.Context, on storage.DBTX) error {
+func readUntilShortage(ctx context.Context, on sqlconn.DBTX) error {
 	rows, err := on.QueryContext(ctx, `SELECT lack(i) FROM generate_series(1, 30) AS i`)
 	if err != nil {
 		return err

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/runtime/db/disk"
 	"holon/modules/runtime/kernel"
-	"holon/modules/storage"
 )
 
 // noteMigrations are the migrations of every toy.
@@ -38,7 +38,7 @@ func (h cancellingFS) Open(name string) (fs.File, error) {
 // requireUnlocked requires that no process holds the module's lock.
 func requireUnlocked(t *testing.T, dir, module string) {
 	t.Helper()
-	lock, err := storage.Acquire(filepath.Join(dir, module+".lock"), storage.ThisProcess("test"))
+	lock, err := disk.Acquire(filepath.Join(dir, module+".lock"), disk.ThisProcess("test"))
 	require.NoError(t, err)
 	require.NoError(t, lock.Release())
 }
@@ -85,7 +85,7 @@ func TestStoreThatFailsToOpen(t *testing.T) {
 	t.Parallel()
 	for what, spoil := range map[string]func(t *testing.T, dir string){
 		"held by another": func(t *testing.T, dir string) {
-			lock, err := storage.Acquire(filepath.Join(dir, "b.lock"), storage.ThisProcess("other"))
+			lock, err := disk.Acquire(filepath.Join(dir, "b.lock"), disk.ThisProcess("other"))
 			require.NoError(t, err)
 			t.Cleanup(func() { require.NoError(t, lock.Release()) })
 		},

@@ -12,7 +12,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -80,7 +80,7 @@ func TestManyTimers(t *testing.T) {
 // setDistantTimers sets timers for next year.
 func (w *tower) setDistantTimers(t *testing.T, n int) {
 	t.Helper()
-	require.NoError(t, w.sql.Write(t.Context(), func(ctx context.Context, q storage.DBTX) error {
+	require.NoError(t, w.sql.Write(t.Context(), func(ctx context.Context, q sqlconn.DBTX) error {
 		_, err := q.ExecContext(ctx, `WITH RECURSIVE numbers (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM numbers WHERE i < $1)
 			INSERT INTO timers (topic, key, due, version, schema, data) SELECT 'bell.rang', 'next year ' || i, $2 + i, 1, 1, '{}' FROM numbers`,
 			n, time.Now().AddDate(1, 0, 0).UnixMicro())

@@ -13,6 +13,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -32,7 +33,7 @@ var (
 
 // tower is a module that rings bells at set times, and records the events that it receives.
 type tower struct {
-	sql    *storage.Queries[storage.DBTX]
+	sql    *storage.Queries[sqlconn.DBTX]
 	outbox *events.Outbox
 
 	mu       sync.Mutex
@@ -47,7 +48,7 @@ func (w *tower) module() modules.Module {
 		modules.Subscribe(ringSubscriber, modules.On(rang, w.receive), modules.On(faded, w.receive)),
 		fx.Invoke(func(d *storage.DB, o *events.Outbox) {
 			w.outbox = o
-			w.sql = storage.Bind(d, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+			w.sql = storage.Bind(d, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 		}))
 }
 
@@ -68,7 +69,7 @@ func (w *tower) all() []ring {
 // write runs fn in a transaction of the module.
 func (w *tower) write(t *testing.T, fn func(context.Context) error) error {
 	t.Helper()
-	return w.sql.Write(t.Context(), func(ctx context.Context, _ storage.DBTX) error { return fn(ctx) })
+	return w.sql.Write(t.Context(), func(ctx context.Context, _ sqlconn.DBTX) error { return fn(ctx) })
 }
 
 func (w *tower) publishAfter(t *testing.T, in time.Duration, r ring) {

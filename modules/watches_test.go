@@ -18,6 +18,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -47,7 +48,7 @@ var sighted, unwatched = skyTopic("sky.sighted"), skyTopic("sky.unwatched")
 
 // sky is a module that publishes sightings.
 type sky struct {
-	sql    *storage.Queries[storage.DBTX]
+	sql    *storage.Queries[sqlconn.DBTX]
 	outbox *events.Outbox
 }
 
@@ -56,12 +57,12 @@ func (s *sky) module() modules.Module {
 		modules.Database(fstest.MapFS{"00001_sky.sql": {Data: []byte("-- +goose Up\nCREATE TABLE stars (id text PRIMARY KEY);\n")}}),
 		fx.Invoke(func(d *storage.DB, o *events.Outbox) {
 			s.outbox = o
-			s.sql = storage.Bind(d, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+			s.sql = storage.Bind(d, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 		}))
 }
 
 func (s *sky) write(t *testing.T, fn func(context.Context) error) error {
-	return s.sql.Write(t.Context(), func(ctx context.Context, _ storage.DBTX) error { return fn(ctx) })
+	return s.sql.Write(t.Context(), func(ctx context.Context, _ sqlconn.DBTX) error { return fn(ctx) })
 }
 
 func (s *sky) publish(t *testing.T, e sighting) {

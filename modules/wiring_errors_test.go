@@ -13,6 +13,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
@@ -31,8 +32,8 @@ func TestErrorsOfConstructorsNameModuleAndRemedy(t *testing.T) {
 	gateway := modules.New(contract.Contract{Module: "gateway"}, wiring.Invoke(func(kernel.Surfaces) {}))
 	greedy := toy("b", nil, modules.Serve(func(rpc.Link, *cache) *pinger { return nil }, nil))
 	reads := wiring.Invoke(func(db *storage.DB) error {
-		q := storage.Bind(db, func(_ context.Context, on storage.DBTX) (storage.DBTX, error) { return on, nil })
-		return q.Read(t.Context(), func(context.Context, storage.DBTX) error { return nil })
+		q := storage.Bind(db, func(_ context.Context, on sqlconn.DBTX) (sqlconn.DBTX, error) { return on, nil })
+		return q.Read(t.Context(), func(context.Context, sqlconn.DBTX) error { return nil })
 	})
 	for want, all := range map[string][]modules.Module{
 		"module a has a cycle of constructors: remove one of these arguments":       {toy("a", nil, cyclicConstructors())},

@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlite"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
@@ -164,7 +164,7 @@ func TestCompactCommand(t *testing.T) {
 	require.Contains(t, try(exit.InUse), "stop node n1")
 	node.Stop()
 
-	var done []storage.Compacted
+	var done []sqlite.Compacted
 	require.NoError(t, json.Unmarshal([]byte(try(exit.OK, "-o", "json")), &done))
 	require.Len(t, done, 2)
 	require.Equal(t, "order", done[0].Module)

@@ -16,7 +16,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/modules/runtime/db/postgres/postgrestest"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -234,7 +234,7 @@ func TestPlatformDatabaseURL(t *testing.T) {
 
 	p, ada = run("DATABASE_URL=" + database)
 	ada.expect(401, "POST", "/sessions", signIn)
-	require.FileExists(t, filepath.Join(p.Dir, storage.FileOf("user")))
+	require.FileExists(t, filepath.Join(p.Dir, store.FileOf("user")))
 	p.AwaitOutput("the variable DATABASE_URL is ignored")
 	p.RequireOutputLacks(database)
 }

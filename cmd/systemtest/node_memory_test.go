@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/node"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlite"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -53,7 +53,7 @@ func TestNonHeapMemory(t *testing.T) {
 	readers.Wait()
 	t.Logf("%d MiB outside of the heap and %d files", one.nonHeapMemory()>>20, one.openFiles())
 	require.Less(t, one.nonHeapMemory(), int64(node.NonHeapMemory))
-	require.LessOrEqual(t, one.openFiles(), 2*storage.MaxOpenFiles)
+	require.LessOrEqual(t, one.openFiles(), 2*sqlite.MaxOpenFiles)
 }
 
 // nonHeapMemory returns the resident memory of the process minus what Go counts toward its own limit, in bytes.

@@ -21,6 +21,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -32,9 +33,9 @@ import (
 // its database. Files in the data dir change the behaviour: "broken" fails the start of gift-card, "slow" delays its stop by 3 s, and
 // "stuck" blocks the stop of the other module.
 func programWithHooks() program.Program {
-	type rows = *storage.Queries[storage.DBTX]
+	type rows = *storage.Queries[sqlconn.DBTX]
 	note := func(ctx context.Context, q rows, text string) error {
-		return q.Write(ctx, func(ctx context.Context, on storage.DBTX) error {
+		return q.Write(ctx, func(ctx context.Context, on sqlconn.DBTX) error {
 			_, err := on.ExecContext(ctx, "INSERT INTO notes VALUES (?)", text)
 			return err
 		})
@@ -47,7 +48,7 @@ func programWithHooks() program.Program {
 		Handler: func(q rows, _ *http.Client) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				var all string
-				if err := q.Read(r.Context(), func(ctx context.Context, on storage.DBTX) error {
+				if err := q.Read(r.Context(), func(ctx context.Context, on sqlconn.DBTX) error {
 					return on.QueryRowContext(ctx, "SELECT group_concat(text, ' ') FROM notes").Scan(&all)
 				}); err != nil {
 					all = err.Error()
@@ -58,7 +59,7 @@ func programWithHooks() program.Program {
 	cards = cards.With(fx.Supply(new(http.Client)),
 		modules.Database(fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes (text text);\n")}}),
 		fx.Provide(func(db *storage.DB, l fx.Lifecycle, n modules.Node) rows {
-			q := storage.Bind(db, func(_ context.Context, on storage.DBTX) (storage.DBTX, error) { return on, nil })
+			q := storage.Bind(db, func(_ context.Context, on sqlconn.DBTX) (sqlconn.DBTX, error) { return on, nil })
 			l.Append(fx.StartStopHook(func(ctx context.Context) error {
 				if has(n, "broken") {
 					return errors.New("the file broken is there")

@@ -25,7 +25,8 @@ import (
 	"holon/cmd/internal/cli/operate"
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -90,8 +91,8 @@ func TestGoBackAsWritten(t *testing.T) {
 	require.Len(t, replicas, 1)
 	copied := filepath.Join(t.TempDir(), "order.db")
 	require.NoError(t, litestream.NewReplicaWithClient(nil, ltxfile.NewReplicaClient(replicas[0])).Restore(t.Context(), litestream.RestoreOptions{OutputPath: copied}))
-	require.Equal(t, readOrders(t, func(read readRows) error { return storage.Peek(t.Context(), o.dir, "order", read) }),
-		readOrders(t, func(read readRows) error { return storage.View(t.Context(), copied, "order", read) }), "Litestream's own client reads all up to the stop")
+	require.Equal(t, readOrders(t, func(read readRows) error { return sqlite.Peek(t.Context(), o.dir, "order", read) }),
+		readOrders(t, func(read readRows) error { return sqlite.View(t.Context(), copied, "order", read) }), "Litestream's own client reads all up to the stop")
 
 	o.runCommands(documentedCommands(t, "backups.md", "Prove the backup")[0])
 	o.runCommands(documentedCommands(t, "backups.md", "Restore the latest state")[0])
@@ -135,9 +136,9 @@ func TestLitestreamRestores(t *testing.T) {
 				node.awaitBackedUp()
 				file := filepath.Join(t.TempDir(), "order.db")
 				targettest.RunLitestream(t, "restore", "-o", file, replica.LitestreamURL())
-				want := readOrders(t, func(read readRows) error { return storage.Peek(t.Context(), dir, "order", read) })
+				want := readOrders(t, func(read readRows) error { return sqlite.Peek(t.Context(), dir, "order", read) })
 				require.Len(t, want, placed)
-				require.Equal(t, want, readOrders(t, func(read readRows) error { return storage.View(t.Context(), file, "order", read) }))
+				require.Equal(t, want, readOrders(t, func(read readRows) error { return sqlite.View(t.Context(), file, "order", read) }))
 			}
 
 			place()
@@ -157,7 +158,7 @@ func TestLitestreamRestores(t *testing.T) {
 			restore.Env = append(nodetest.CleanEnv(), env...)
 			out, err := restore.CombinedOutput()
 			require.NoError(t, err, "%s", out)
-			require.Len(t, readOrders(t, func(read readRows) error { return storage.Peek(t.Context(), restored, "order", read) }), placed)
+			require.Len(t, readOrders(t, func(read readRows) error { return sqlite.Peek(t.Context(), restored, "order", read) }), placed)
 		})
 	}
 }
@@ -169,12 +170,12 @@ func findLTXFiles(t *testing.T, replica *target.Target, level int, wanted func(*
 	return files
 }
 
-type readRows = func(context.Context, storage.DBTX) error
+type readRows = func(context.Context, sqlconn.DBTX) error
 
 // readOrders returns every column of every order in the database that open reads.
 func readOrders(t *testing.T, open func(readRows) error) (orders []string) {
 	t.Helper()
-	require.NoError(t, open(func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, open(func(ctx context.Context, db sqlconn.DBTX) error {
 		rows, err := db.QueryContext(ctx, "SELECT * FROM orders ORDER BY id")
 		require.NoError(t, err)
 		defer rows.Close()

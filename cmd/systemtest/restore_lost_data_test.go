@@ -13,7 +13,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/node/homecheck"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -29,7 +29,7 @@ func TestLostStore(t *testing.T) {
 	to := filepath.Join(t.TempDir(), "backup")
 	runHolon(t, "backup", "--to", to, "--data-dir", dir)
 	node.Stop()
-	file := filepath.Join(dir, storage.FileOf("user"))
+	file := filepath.Join(dir, store.FileOf("user"))
 	require.NoError(t, os.Remove(file))
 
 	refused := func(want ...string) {

@@ -20,7 +20,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -217,7 +218,7 @@ func (s *sequence) check() {
 func (s *sequence) awaitTally(orders []string) {
 	s.t.Helper()
 	s.await(func() error {
-		return storage.Peek(s.t.Context(), s.nodes.dir(s.model.home["order"]), "order", func(ctx context.Context, db storage.DBTX) error {
+		return sqlite.Peek(s.t.Context(), s.nodes.dir(s.model.home["order"]), "order", func(ctx context.Context, db sqlconn.DBTX) error {
 			var tallied string
 			if err := db.QueryRowContext(ctx, `SELECT coalesce(group_concat(id, ' ' ORDER BY id), '') FROM tally`).Scan(&tallied); err != nil && len(orders) > 0 {
 				return err

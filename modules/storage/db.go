@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 
+	"holon/modules/runtime/db/disk"
 	"holon/modules/runtime/db/engine"
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/pg/pgdriver"
@@ -107,7 +108,7 @@ const (
 	phaseClosed
 )
 
-// New returns a database that is not open yet, and touches no file. It fails if a parameter is missing, if [IsModule] rejects the
+// New returns a database that is not open yet, and touches no file. It fails if a parameter is missing, if [store.IsModule] rejects the
 // module's name, or if the module's metrics are already registered.
 func New(p Params) (*DB, error) {
 	switch {
@@ -213,7 +214,7 @@ func (d *DB) lockDataFiles() error {
 		return fmt.Errorf("it adopts the PostgreSQL schema %s, but has no server: name that database in the setting database, "+
 			"and the module in database_modules if that is set", d.adopted)
 	}
-	if err := MkdirAllSynced(d.parts.Store.Dir); err != nil {
+	if err := disk.MkdirAllSynced(d.parts.Store.Dir); err != nil {
 		return fmt.Errorf("make data dir: %w", err)
 	}
 	if d.sqlite == nil {
@@ -267,7 +268,7 @@ func (d *DB) start(ctx context.Context) error {
 	if err := d.lockDataFiles(); err != nil {
 		return err
 	}
-	if err := migrate.CheckNoHandoverSkipped(ctx, d.Unopened(d.module).data); err != nil {
+	if err := migrate.CheckNoHandoverSkipped(ctx, d.Unopened(d.module)); err != nil {
 		return err
 	}
 	d.parts.Migrations.WarnAboutFiles()
@@ -298,15 +299,11 @@ func (d *DB) submit(ctx context.Context, r *write.Request) error {
 // If resumeToken is empty, all pages count as changed at first. To resume after a restart, pass the token from Changes.Closed. The
 // token is valid only while the database file is unchanged. The file changes at the first checkpoint after Open, which follows some
 // megabytes of writes. With an outdated token, all pages count as changed.
-func (d *DB) Follow(ctx context.Context, resumeToken string) (*Follower, error) {
+func (d *DB) Follow(ctx context.Context, resumeToken string) (*sqlite.Follower, error) {
 	if d.sqlite == nil {
 		return nil, noFileToFollowError(d.module)
 	}
-	pages, err := d.sqlite.Follow(ctx, resumeToken)
-	if err != nil {
-		return nil, err
-	}
-	return &Follower{pages}, nil
+	return d.sqlite.Follow(ctx, resumeToken)
 }
 
 // Close shuts the database down. It rejects new work, and waits for running and queued work. It then checkpoints SQLite's write-ahead

@@ -37,32 +37,31 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 
 // NeedsMigration reports whether the database behind the connection db lacks any of this binary's migrations. It returns a
 // *LaterSchemaError if a later release has migrated that database. d need not be open.
-func (d *DB) NeedsMigration(ctx context.Context, db DBTX) (bool, error) {
+func (d *DB) NeedsMigration(ctx context.Context, db sqlconn.DBTX) (bool, error) {
 	return d.parts.Migrations.NeedsMigration(ctx, db)
 }
 
 // Problems lists the module's tables and columns that will misbehave on SQLite, on PostgreSQL or in `holon db copy`. Open finds them
 // in the SQLite schema, and logs them as warnings. Problems returns nil on PostgreSQL.
-func (d *DB) Problems() []Problem { return d.parts.Migrations.FoundProblems() }
+func (d *DB) Problems() []migrate.Problem { return d.parts.Migrations.FoundProblems() }
 
 // Rehearse runs all PostgreSQL migrations in tx, on an empty schema, so that the caller can inspect the tables that they create. The
 // caller must roll tx back. The DB need not be open.
-func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
+func (d *DB) Rehearse(ctx context.Context, tx sqlconn.DBTX) error {
 	return pg.Rehearse(ctx, tx, &d.parts.Migrations)
 }
 
 // Unopened returns a handle on the data of a module in the same data dir or PostgreSQL database as d. The module may be d's own. The
 // handle uses the migrations of d.
-func (d *DB) Unopened(module string) Unopened {
+func (d *DB) Unopened(module string) migrate.Unopened {
 	var validator migrate.Validator
 	if d.postgres != nil {
 		validator = schemaValidator{d}
 	}
-	data := d.parts.Migrations.Unopened(module, d.engine.DataOf(module), validator)
-	return Unopened{Module: module, data: data}
+	return d.parts.Migrations.Unopened(module, d.engine.DataOf(module), validator)
 }
 
-// schemaValidator lets [Unopened.Validate] check the PostgreSQL schema of db, as a step of opening it.
+// schemaValidator lets [migrate.Unopened.Validate] check the PostgreSQL schema of db, as a step of opening it.
 type schemaValidator struct{ db *DB }
 
 func (v schemaValidator) Validate(ctx context.Context, read func(sqlconn.DBTX) error) error {
@@ -70,12 +69,3 @@ func (v schemaValidator) Validate(ctx context.Context, read func(sqlconn.DBTX) e
 }
 
 func (v schemaValidator) Disconnect() { v.db.postgres.Disconnect() }
-
-// Format is the version of the layout of this package's own tables. It is also the newest version that this release can read and
-// write.
-const Format = migrate.Format
-
-// Problem describes a table or column of a module that will misbehave on SQLite, on PostgreSQL or in the command db copy.
-//
-// Its fields are Table, Column, Type, Effect and Remedy.
-type Problem = migrate.Problem

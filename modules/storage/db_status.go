@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"holon/modules/runtime/db/engine"
-	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/store"
 )
 
@@ -56,7 +55,7 @@ func (d *DB) LikeWarnings() []string {
 func (d *DB) AdoptedSchema() string { return d.adopted }
 
 // Stats returns the current state of the database. It may be called at any time, and does not wait for reads or writes.
-func (d *DB) Stats() Stats { return d.engine.Stats() }
+func (d *DB) Stats() engine.Stats { return d.engine.Stats() }
 
 // Free returns how many bytes the disk that holds the database has left for this process.
 func (d *DB) Free() (int64, error) { return d.engine.DiskFree() }
@@ -66,7 +65,7 @@ func (d *DB) Reusable() int64 { return d.engine.ReusableBytes() }
 
 // Tenure returns the record of when this SQLite file has served as the module's live database. The record survives restarts. Before
 // Open it is the zero Tenure.
-func (d *DB) Tenure() Tenure { return d.parts.Store.CurrentIdentity().Tenure }
+func (d *DB) Tenure() store.Tenure { return d.parts.Store.CurrentIdentity().Tenure }
 
 // RecordHome records in the SQLite file that this node now runs the module with this file as its live database. uniqueToken is a unique
 // token, which is appended to Tenure.Marks. The first call also saves since as Tenure.Since, to the microsecond. Later calls ignore
@@ -87,23 +86,3 @@ func (d *DB) Placed() bool { return d.parts.Store.IsPlaced() }
 // ClearPlaced ends the special status of a database that an operator has installed, for example by a restore. The cluster prefers such
 // a database to the module's other databases until it has accepted it. Call ClearPlaced at that point. [DB.Placed] then returns false.
 func (d *DB) ClearPlaced() { d.parts.Store.ClearPlaced() }
-
-// MaxOpenFiles is the most file descriptors that one SQLite database uses. Each connection needs two, and so does a backup. The lock
-// file and the index of the write-ahead log need one each.
-const MaxOpenFiles = sqlite.MaxOpenFiles
-
-// Stats describes the state of a database, as far as it is known without a query.
-//
-// Its fields are File, Journal, Queued, Free, Corrupt and Server.
-type Stats = engine.Stats
-
-// ServerStats describes a module's use of its PostgreSQL server.
-//
-// Its fields are At, Schema, Adopted, HiddenTables, Writers, Busy and Retries.
-type ServerStats = engine.ServerStats
-
-// Tenure records when an SQLite file has served as its module's live database. Only one node may run a module on SQLite. If several
-// nodes have a file for the same module, the cluster compares these records to choose between the files.
-//
-// Its fields are Since and Marks.
-type Tenure = store.Tenure

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 
 	"holon/modules/runtime/db/sqlconn"
@@ -10,18 +9,10 @@ import (
 	"holon/transport/contract"
 )
 
-// DBTX is the interface on which generated code, such as sqlc's, prepares and runs its statements.
-type DBTX interface {
-	ExecContext(context.Context, string, ...any) (sql.Result, error)
-	PrepareContext(context.Context, string) (*sql.Stmt, error)
-	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
-	QueryRowContext(context.Context, string, ...any) *sql.Row
-}
-
 // Queries is a set of prepared queries of type Q, bound to a database by [Bind].
 type Queries[Q any] struct {
 	db      *DB
-	prepare func(context.Context, DBTX) (Q, error)
+	prepare func(context.Context, sqlconn.DBTX) (Q, error)
 	// readCommitted makes Read use READ COMMITTED instead of SERIALIZABLE on PostgreSQL.
 	readCommitted bool
 
@@ -34,7 +25,7 @@ type Queries[Q any] struct {
 
 // Bind registers a set of prepared queries, such as sqlc's, with db. Open calls prepare once for each write connection, and once for
 // the read-only pool. Bind must be called before Open, and not by two goroutines at once.
-func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q] {
+func Bind[Q any](db *DB, prepare func(context.Context, sqlconn.DBTX) (Q, error)) *Queries[Q] {
 	q := &Queries[Q]{db: db, prepare: prepare}
 	db.bindings = append(db.bindings, q.bind)
 	return q
@@ -43,7 +34,7 @@ func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Querie
 // BindReadCommitted is like [Bind], but on PostgreSQL its reads are READ COMMITTED instead of SERIALIZABLE. Such a read sees what was
 // committed when it began, never causes a conflict, and never runs again. It is for the bookkeeping of components such as the event
 // log. A module whose business rules depend on what it reads must use Bind.
-func BindReadCommitted[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q] {
+func BindReadCommitted[Q any](db *DB, prepare func(context.Context, sqlconn.DBTX) (Q, error)) *Queries[Q] {
 	q := Bind(db, prepare)
 	q.readCommitted = true
 	return q
@@ -90,7 +81,7 @@ func (q *Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q
 // read, and ErrCorrupt.
 func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q) error) error {
 	if contract.InTransaction(ctx) {
-		return fmt.Errorf("read from the storage of %s: %w", q.db.module, ErrInTransaction)
+		return fmt.Errorf("read from the storage of %s: %w", q.db.module, write.ErrInTransaction)
 	}
 	if !q.db.gate.InFlight.Begin() {
 		return q.db.gate.NotOpenError()

@@ -1,10 +1,14 @@
 package storage
 
-import "context"
+import (
+	"context"
+
+	"holon/modules/runtime/db/sqlconn"
+)
 
 // Select runs a query, and returns an item for each row. fields returns pointers to the fields of an item, in the order of the query's
 // columns, as for sql.Rows.Scan. Without rows, the result is empty but not nil. db is usually the module's *sql.DB.
-func Select[T any](ctx context.Context, db DBTX, fields func(*T) []any, query string, args ...any) ([]T, error) {
+func Select[T any](ctx context.Context, db sqlconn.DBTX, fields func(*T) []any, query string, args ...any) ([]T, error) {
 	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/sqlconn"
 )
 
 // Server describes the PostgreSQL database that holds the data of modules. Each module has its own schema there.
@@ -16,7 +17,7 @@ type Server struct {
 	// Writers is the maximum number of write functions of one module that run at once on one node. 0 means 16.
 	Writers int
 	// Copy makes Open create a schema that will be filled with data from an SQLite file. No node can open that schema until
-	// [CompleteCopy] is called.
+	// [pg.CompleteCopy] is called.
 	Copy bool
 	// Prefix is put before a module's name to form the name of its schema, so that several programs can use one database.
 	Prefix string
@@ -48,7 +49,7 @@ func (p Server) Schema(module string) (string, error) {
 
 // SchemaStateOf inspects the schema of a module. It returns a *ForeignError if the schema holds other data. db must be connected to
 // the server's database.
-func (p Server) SchemaStateOf(ctx context.Context, db DBTX, module string) (SchemaState, error) {
+func (p Server) SchemaStateOf(ctx context.Context, db sqlconn.DBTX, module string) (pg.SchemaState, error) {
 	return pg.ReadSchemaState(ctx, db, p.Database.Where(), module, p.Prefix+module)
 }
 
@@ -59,20 +60,3 @@ func (p Server) options(adoptedSchema string) pg.Options {
 		IsCopy: p.Copy, Joining: p.Joining, StopsOlderNodes: p.StopsOlderNodes,
 	}
 }
-
-// SchemaState describes what a PostgreSQL database holds for a module.
-//
-// Its fields are Schema and StoreID.
-type SchemaState = pg.SchemaState
-
-// CompleteCopy lets nodes open a PostgreSQL schema into which a module's data has been copied. The schema must have been created with
-// Server.Copy. tx is the transaction that has filled the schema. storeID is the ID of the original database, which the schema takes
-// over.
-func CompleteCopy(ctx context.Context, tx DBTX, module, storeID string) error {
-	return pg.CompleteCopy(ctx, tx, module, storeID)
-}
-
-// ReplacedSchema returns the name under which a module's old schema is kept after its data was copied to SQLite. The name joins module
-// and replacedDir, which has the form "replaced-<time>". If the module's name is too long, a checksum replaces its end, so that
-// different modules still get different names.
-func ReplacedSchema(module, replacedDir string) string { return pg.ReplacedSchema(module, replacedDir) }

@@ -9,24 +9,12 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqldriver"
 	"holon/modules/runtime/db/write"
 )
 
-// SQL returns the module's database as a *sql.DB, for database/sql, sqlx, GORM and the like. Call it in a constructor, and use the
-// handle once the module has started. It is closed with the module: do not close it, and do not limit its connections.
-//
-// A statement whose context belongs to a transaction of the module runs in that transaction, and BeginTx sets a savepoint there. Event
-// handlers get such a context, and so do the functions passed to [Transact], Write and Update. Any other statement commits by itself.
-//
-// BeginTx with any other context starts a transaction of the module, which is rolled back after 10 s without a statement. Use [InTx]
-// to publish events in it. On PostgreSQL it can lose a conflict with another transaction, and fail as Unavailable: prefer [Transact].
-//
-// Parameters are written $1, $2 or ?, on both engines. In a statement with $1, a ? is left alone, because it is also an operator of
-// PostgreSQL. The same holds for the queries of [Bind].
-//
-// A write that has waited 5 s for other transactions fails as Unavailable. docs/reference/transactions.md lists all differences from
-// a plain driver.
+// SQL returns the database as a *sql.DB, which is closed with it. Package storage describes how that handle behaves.
 func SQL(db *DB) *sql.DB { return db.sql.get(db).DB }
 
 // Transact runs fn in one transaction of the handle that [SQL] has returned. Statements and events that use fn's context are committed
@@ -72,7 +60,7 @@ func ExecOne(ctx context.Context, handle *sql.DB, errNotOneRow error, query stri
 //
 // The statement may not have run when ExecContext returns. So the methods of its sql.Result fail with errors.ErrUnsupported, on both
 // engines. With sqlc, declare the statement as :exec.
-func OneRow(handle *sql.DB, errNotOneRow error) DBTX { return oneRowDB{handle, errNotOneRow} }
+func OneRow(handle *sql.DB, errNotOneRow error) sqlconn.DBTX { return oneRowDB{handle, errNotOneRow} }
 
 type oneRowDB struct {
 	*sql.DB

@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/program"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
 )
 
 // A node in another container has recorded a process ID that means another process here.
@@ -27,7 +27,7 @@ func TestOnlyTheLockShowsThatANodeRuns(t *testing.T) {
 	}
 	nodes, err := admin.LocalNodeClients(program.Program{}, dataDir)
 	require.NoError(t, err)
-	lock, err := storage.Acquire(filepath.Join(dir, admin.LockFile), storage.Owner{PID: os.Getppid(), Host: "container"})
+	lock, err := disk.Acquire(filepath.Join(dir, admin.LockFile), disk.Owner{PID: os.Getppid(), Host: "container"})
 	require.NoError(t, err)
 	require.ErrorContains(t, admin.CheckForHungNodes(nodes), `node shop runs on host "container"`)
 	require.NoError(t, lock.Release())

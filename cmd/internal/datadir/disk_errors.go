@@ -11,7 +11,7 @@ import (
 
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
 	"holon/transport/status"
 )
 
@@ -76,7 +76,7 @@ func IsDiskFull(err error) bool {
 
 // WarnIfNetworkDisk logs a warning if the data dir is on a network file system.
 func WarnIfNetworkDisk(log *slog.Logger, dataDir string) {
-	if kind := storage.NetworkOf(dataDir); kind != "" {
+	if kind := disk.NetworkOf(dataDir); kind != "" {
 		log.Warn("the data dir is on a network disk or share: data may be damaged if its locks or syncs do not work, and the node stops working while it is unreachable",
 			"data_dir", dataDir, "kind", kind, "hint", "use a disk of this machine for --data-dir, and the share for backups")
 	}

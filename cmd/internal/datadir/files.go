@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
 	"holon/transport/runtime/formats"
 )
 
@@ -29,7 +29,7 @@ func WriteIfAbsent(path string, content []byte) (stored []byte, err error) {
 		err = removeErr
 	}
 	if err == nil {
-		err = storage.SyncDir(filepath.Dir(path))
+		err = disk.SyncDir(filepath.Dir(path))
 	}
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func CreateSyncedFile(path string, content []byte) error {
 
 // ReplaceFileAsDirOwner replaces a file atomically and durably. If root writes the file, it gives the file to the owner of the folder.
 func ReplaceFileAsDirOwner(path string, content []byte) error {
-	owner, err := storage.FileOwnerOf(filepath.Dir(path))
+	owner, err := disk.FileOwnerOf(filepath.Dir(path))
 	if err == nil {
 		err = formats.Replace(path, content)
 	}
@@ -72,5 +72,5 @@ func ReplaceFileAsDirOwner(path string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(owner.Give(f), f.Close(), storage.SyncDir(filepath.Dir(path)))
+	return errors.Join(owner.Give(f), f.Close(), disk.SyncDir(filepath.Dir(path)))
 }

@@ -7,7 +7,8 @@ import (
 	"path/filepath"
 
 	"holon/cmd/internal/admin"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/store"
 )
 
 // FirstStartCleanup empties a new data dir again after the cluster has refused a node's first start. That start has created empty
@@ -38,7 +39,7 @@ func (c FirstStartCleanup) RemoveRefusedDatabases(node string, refusedModules []
 			return err
 		}
 	}
-	if stores, err := filepath.Glob(filepath.Join(c.dir, storage.FileOf("*"))); err != nil || len(stores) > 0 {
+	if stores, err := filepath.Glob(filepath.Join(c.dir, store.FileOf("*"))); err != nil || len(stores) > 0 {
 		return err
 	}
 	nodes := filepath.Join(c.dir, admin.NodesDir)
@@ -61,8 +62,8 @@ func (c FirstStartCleanup) RemoveRefusedDatabases(node string, refusedModules []
 
 // removeStore deletes a module's files while it holds the module's lock. It deletes the lock file last.
 func (c FirstStartCleanup) removeStore(node, module string) (err error) {
-	name := storage.LockFile(c.dir, module)
-	lock, err := storage.Acquire(name, storage.ThisProcess(node))
+	name := store.LockFile(c.dir, module)
+	lock, err := disk.Acquire(name, disk.ThisProcess(node))
 	if err != nil {
 		return err
 	}

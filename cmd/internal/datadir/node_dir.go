@@ -11,7 +11,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
 	"holon/transport/runtime/formats"
 )
 
@@ -21,7 +21,7 @@ type NodeDir struct {
 	Name, Path, Token string
 	// PreviousRunCrashed is true if the last process with this folder ended without an orderly stop.
 	PreviousRunCrashed bool
-	lock               *storage.Lock
+	lock               *disk.Lock
 }
 
 // maxNameNumber is the highest number that is appended to a default name to find a free one.
@@ -46,14 +46,14 @@ func LockNodeDir(dataDir, prefix, name string, nodeModules []string, runsAllModu
 			name += "-" + strconv.Itoa(number)
 		}
 		dir, err := LockNamedNodeDir(dataDir, name)
-		if _, locked := errors.AsType[*storage.LockedError](err); locked && number < maxNameNumber {
+		if _, locked := errors.AsType[*disk.LockedError](err); locked && number < maxNameNumber {
 			continue
 		}
 		return dir, err
 	}
 }
 
-// LockNamedNodeDir creates and locks a node's folder, and writes a new admin token there. It returns a *storage.LockedError if a
+// LockNamedNodeDir creates and locks a node's folder, and writes a new admin token there. It returns a *disk.LockedError if a
 // running node has that name.
 func LockNamedNodeDir(dataDir, name string) (*NodeDir, error) {
 	dir := &NodeDir{Name: name, Path: filepath.Join(dataDir, admin.NodesDir, name), Token: rand.Text()}
@@ -61,7 +61,7 @@ func LockNamedNodeDir(dataDir, name string) (*NodeDir, error) {
 		return nil, AddAdviceForUnwritableDir(fmt.Errorf("cannot create the node's folder: %w", err), dataDir)
 	}
 	var err error
-	if dir.lock, err = storage.Acquire(filepath.Join(dir.Path, admin.LockFile), storage.ThisProcess(name)); err != nil {
+	if dir.lock, err = disk.Acquire(filepath.Join(dir.Path, admin.LockFile), disk.ThisProcess(name)); err != nil {
 		return nil, AddAdviceForUnwritableDir(fmt.Errorf("cannot lock the node name %q: %w", name, err), dataDir)
 	}
 	_, err = os.Stat(filepath.Join(dir.Path, admin.RecordFile)) // an orderly stop removes this file

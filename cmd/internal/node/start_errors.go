@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/node/homecheck"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/db/disk"
 	"holon/modules/storage"
 )
 
@@ -26,7 +27,7 @@ func explainStorageError(err error, s *settings.Settings, stores []*storage.DB) 
 func (s *nodeSetup) explainDataDirErrors(start func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		dir, err := s.settings.Config.Data.Dir, start(ctx)
-		locked, isLocked := errors.AsType[*storage.LockedError](err)
+		locked, isLocked := errors.AsType[*disk.LockedError](err)
 		switch {
 		case !isLocked:
 			return datadir.AddAdviceForUnwritableDir(err, dir)

@@ -10,7 +10,8 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs/runtime/loader"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/store"
 )
 
 func TestSecondNodeNamesTheNodeThatUsesTheDataDir(t *testing.T) {
@@ -19,7 +20,7 @@ func TestSecondNodeNamesTheNodeThatUsesTheDataDir(t *testing.T) {
 	require.NoError(t, err)
 	dir := t.TempDir()
 	config.Config.Data.Dir = dir
-	lock, err := storage.Acquire(storage.LockFile(dir, "order"), storage.ThisProcess("dev"))
+	lock, err := disk.Acquire(store.LockFile(dir, "order"), disk.ThisProcess("dev"))
 	require.NoError(t, err)
 	defer lock.Release() //nolint:errcheck // the folder is removed anyway
 	store, err := UnopenedStore(config, "order", dir, nil)

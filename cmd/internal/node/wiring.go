@@ -27,9 +27,9 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/configs/runtime/loader"
 	"holon/modules"
+	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/modules/storage"
 	"holon/transport/contract"
 )
 
@@ -161,7 +161,7 @@ func (p *nodeComponents) recordAdminAddr(addr string) error {
 
 // filesNeededByModules returns how many file descriptors the node's current modules may need.
 func (p *nodeComponents) filesNeededByModules() int {
-	placed, files := p.graph.Host.Placed(), storage.MaxOpenFiles*len(p.graph.Host.Stores())
+	placed, files := p.graph.Host.Placed(), sqlite.MaxOpenFiles*len(p.graph.Host.Stores())
 	if slices.ContainsFunc(p.settings.Program.Modules, func(m kernel.Module) bool { return m.HTTP != nil && slices.Contains(placed, m.Name) }) {
 		files += p.graph.Network.gatewayConns
 	}

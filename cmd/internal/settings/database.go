@@ -12,7 +12,9 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs/runtime/loader"
+	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
@@ -76,19 +78,19 @@ func LogDatabaseWarnings(s *Settings, log *slog.Logger) {
 // ExplainDatabaseError adds an exit code and advice for the user to a known database error. It returns other errors unchanged.
 func ExplainDatabaseError(err error, s *Settings) error {
 	address := terminal.ShellQuote(postgres.Redact(s.Config.Database)) + DatabasePrefixFlag(s)
-	if _, ok := errors.AsType[*storage.InFileError](err); ok {
+	if _, ok := errors.AsType[*pg.InFileError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("holon db copy --from %s --to %s   (it moves the data)\n"+
 			"    To start without that data, use another data dir: --data-dir ./holon-data-2", s.Config.Data.Dir, address)}
 	}
-	if denied, ok := errors.AsType[*storage.GrantError](err); ok {
+	if denied, ok := errors.AsType[*pg.GrantError](err); ok {
 		return &exit.Error{Code: exit.Config, Text: denied.Error()}
 	}
-	if other, ok := errors.AsType[*storage.OtherProgramError](err); ok {
+	if other, ok := errors.AsType[*pg.OtherProgramError](err); ok {
 		return &exit.Error{Code: exit.Config, Text: other.Error(), Next: "run the same command with --database-prefix NAME_, which gives this program schemas of its own\n" +
 			"    If the data is this program's, as after its Go module was renamed, add --new-store " + other.Module + " for one start, which keeps the data.\n" +
 			"    Name every affected module in that one start."}
 	}
-	if other, ok := errors.AsType[*storage.OtherStoreError](err); ok && other.Path != filepath.Join(s.Config.Data.Dir, storage.FileOf(other.Module)) {
+	if other, ok := errors.AsType[*store.OtherStoreError](err); ok && other.Path != filepath.Join(s.Config.Data.Dir, store.FileOf(other.Module)) {
 		return &exit.Error{Code: exit.Corrupt, Text: other.Error(), Next: "check --database and --database-prefix, or restore the database\n" +
 			"    To continue with what the database has: run the same command with --new-store " + other.Module}
 	}
@@ -99,7 +101,7 @@ func ExplainDatabaseError(err error, s *Settings) error {
 		}
 		return &exit.Error{Code: exit.Config, Text: "the database server refuses this node: " + reason, Next: next}
 	}
-	missing, ok := errors.AsType[*storage.NoSchemaError](err)
+	missing, ok := errors.AsType[*pg.NoSchemaError](err)
 	if ok && missing.Replaced != "" {
 		return &exit.Error{Code: exit.Config, Text: missing.Error(), Next: "start the node without --database, in the data dir that has the files"}
 	}

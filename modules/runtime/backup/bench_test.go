@@ -26,7 +26,7 @@ func BenchmarkBackup(b *testing.B) {
 			defer writers.Wait()
 			defer cancel()
 			for range 16 * map[bool]int{true: 1}[loaded] {
-				for _, s := range []store{large, small} {
+				for _, s := range []testStore{large, small} {
 					writers.Go(func() {
 						for ctx.Err() == nil {
 							if err := s.exec(context.WithoutCancel(ctx), `INSERT INTO rows (body) VALUES (?)`, strings.Repeat("x", 100)); err != nil {

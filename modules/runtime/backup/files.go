@@ -15,11 +15,13 @@ import (
 	"strings"
 	"syscall"
 
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
 // createFile creates a file with mode 0600, calls write, sets the owner and syncs the file. The caller must sync the folder.
-func createFile(path string, owner storage.FileOwner, write func(io.Writer) error) error {
+func createFile(path string, owner disk.FileOwner, write func(io.Writer) error) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
@@ -34,7 +36,7 @@ func createFile(path string, owner storage.FileOwner, write func(io.Writer) erro
 }
 
 // writeJSON creates a file, as createFile does, that holds v as indented JSON.
-func writeJSON(path string, v any, owner storage.FileOwner) error {
+func writeJSON(path string, v any, owner disk.FileOwner) error {
 	return createFile(path, owner, func(w io.Writer) error {
 		encoder := json.NewEncoder(w)
 		encoder.SetIndent("", "  ")
@@ -72,7 +74,7 @@ func (c contextReader) Read(b []byte) (int, error) {
 
 // copyFile copies a database file of a backup to a new file, and syncs the copy. It compares the copied bytes with the backup's
 // manifest, because the source may have changed since it was verified.
-func copyFile(ctx context.Context, from, to string, s Store, owner storage.FileOwner) error {
+func copyFile(ctx context.Context, from, to string, s Store, owner disk.FileOwner) error {
 	return createFile(to, owner, func(w io.Writer) error {
 		sum, bytes, err := hashFile(ctx, from, w)
 		if err == nil && (sum != s.SHA256 || bytes != s.Bytes) {
@@ -85,7 +87,7 @@ func copyFile(ctx context.Context, from, to string, s Store, owner storage.FileO
 // CheckFreeSpace returns a *NoSpaceError if the disk of dir has too little free space. The disk needs bytes plus reserve, plus a
 // margin for journals, manifests and the file system's own overhead.
 func CheckFreeSpace(dir string, bytes, reserve int64) error {
-	free, err := storage.Free(dir)
+	free, err := disk.Free(dir)
 	if err != nil {
 		return err
 	}
@@ -108,9 +110,9 @@ func explainFullDisk(dir string, err error) error {
 
 // moduleFileNames returns the names of a module's files, the database first.
 func moduleFileNames(module string) []string {
-	names := []string{storage.FileOf(module)}
+	names := []string{store.FileOf(module)}
 	for _, suffix := range storage.Suffixes {
-		names = append(names, storage.FileOf(module)+suffix)
+		names = append(names, store.FileOf(module)+suffix)
 	}
 	return names
 }
@@ -118,7 +120,7 @@ func moduleFileNames(module string) []string {
 // isDatabaseFile reports whether name belongs to a module's database or to one of its journal files.
 func isDatabaseFile(name string) bool {
 	for _, suffix := range append(storage.Suffixes[:], "") {
-		if module, ok := strings.CutSuffix(name, storage.FileOf("")+suffix); ok && storage.IsModule(module) {
+		if module, ok := strings.CutSuffix(name, store.FileOf("")+suffix); ok && store.IsModule(module) {
 			return true
 		}
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/backup"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 )
 
 // crashAt closes two stores, and returns a request to restore them that fails at the given step, as in a crash.
-func crashAt(t *testing.T, step string) (a store, request backup.RestoreParams) {
+func crashAt(t *testing.T, step string) (a testStore, request backup.RestoreParams) {
 	t.Helper()
 	a, b, p := storesWithBackup(t)
 	a.close(t)
@@ -37,12 +37,12 @@ func crashAt(t *testing.T, step string) (a store, request backup.RestoreParams) 
 func TestRestoreWithMissingStagedCopy(t *testing.T) {
 	t.Parallel()
 	a, request := crashAt(t, "move alpha.db")
-	staged := filepath.Join(storage.RestoreDir(a.Dir()), "alpha.db")
+	staged := filepath.Join(store.RestoreDir(a.Dir()), "alpha.db")
 	replacedDir := filepath.Join(t.TempDir(), "alpha.db")
 	require.NoError(t, os.Rename(staged, replacedDir))
 	_, err := backup.Restore(t.Context(), request)
 	require.ErrorContains(t, err, "the copy of module alpha is gone")
-	var unfinished *storage.UnfinishedRestoreError
+	var unfinished *store.UnfinishedRestoreError
 	require.ErrorAs(t, newStore(t, "alpha", a.Dir()).DB.Open(t.Context()), &unfinished)
 	require.NoError(t, os.Rename(replacedDir, staged))
 	r, err := backup.Restore(t.Context(), request)
@@ -70,7 +70,7 @@ func TestRefusalAfterAnInterruptedRestore(t *testing.T) {
 func TestRestoreWithFailingCleanup(t *testing.T) {
 	t.Parallel()
 	a, request := crashAt(t, "done")
-	letter := filepath.Join(storage.RestoreDir(a.Dir()), "letter.txt")
+	letter := filepath.Join(store.RestoreDir(a.Dir()), "letter.txt")
 	require.NoError(t, os.WriteFile(letter, nil, 0o600))
 	var text bytes.Buffer
 	request.Log = slog.New(slog.NewTextHandler(&text, nil))

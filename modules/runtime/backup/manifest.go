@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 	"holon/transport/runtime/formats"
 )
 
@@ -134,10 +134,10 @@ func Parse(text []byte) (m Manifest, err error) {
 func (s Store) validate() error {
 	digest, err := hex.DecodeString(s.SHA256)
 	switch {
-	case !storage.IsModule(s.Module):
+	case !store.IsModule(s.Module):
 		return fmt.Errorf("%q is not a module name", s.Module)
-	case s.File != storage.FileOf(s.Module):
-		return fmt.Errorf("the file of module %s is called %q and not %s", s.Module, s.File, storage.FileOf(s.Module))
+	case s.File != store.FileOf(s.Module):
+		return fmt.Errorf("the file of module %s is called %q and not %s", s.Module, s.File, store.FileOf(s.Module))
 	case err != nil || len(digest) != sha256.Size || s.SHA256 != strings.ToLower(s.SHA256):
 		return fmt.Errorf("module %s has no valid SHA-256", s.Module)
 	case s.Bytes <= 0:

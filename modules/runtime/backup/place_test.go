@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/backup"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -57,7 +57,7 @@ func TestRestoreByRoot(t *testing.T) {
 	})
 	_, err = backup.Restore(t.Context(), request)
 	require.ErrorContains(t, err, "crash")
-	require.FileExists(t, storage.SwapFile(dir))
+	require.FileExists(t, store.SwapFile(dir))
 	request.BeforeStep(nil)
 	r, err := backup.Restore(t.Context(), request)
 	require.NoError(t, err)
@@ -70,7 +70,7 @@ func TestRestoreFromTheStagingDir(t *testing.T) {
 	t.Parallel()
 	_, _, p := storesWithBackup(t)
 	dir := t.TempDir()
-	place := storage.RestoreDir(dir)
+	place := store.RestoreDir(dir)
 	link := filepath.Join(t.TempDir(), "link")
 	require.NoError(t, os.Symlink(place, link))
 	for name, test := range map[string]struct{ place, from string }{
@@ -100,7 +100,7 @@ func TestRestoreOfALinkedFile(t *testing.T) {
 	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: p.To, DataDir: dir, Replace: true})
 	require.ErrorContains(t, err, "is not a regular file")
 	require.ErrorContains(t, err, "move it away yourself")
-	require.NoDirExists(t, storage.RestoreDir(dir))
+	require.NoDirExists(t, store.RestoreDir(dir))
 }
 
 // The pages that Prepare changes need space twice until the commit.

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -29,7 +30,7 @@ func recordedStoreID(t *testing.T, dir, module string) string {
 }
 
 // requireNewStoreIDs checks that the restored stores have new IDs, and that the data dir has recorded them.
-func requireNewStoreIDs(t *testing.T, r backup.RestoreResult, was ...store) {
+func requireNewStoreIDs(t *testing.T, r backup.RestoreResult, was ...testStore) {
 	t.Helper()
 	for at, s := range was {
 		require.Equal(t, r.Stores[at].StoreID, recordedStoreID(t, s.Dir(), s.Module()))
@@ -49,7 +50,7 @@ func TestRestoreOfALostStore(t *testing.T) {
 			b.close(t)
 			for _, module := range []string{"alpha", "beta"} {
 				require.NoError(t, os.Remove(filepath.Join(a.Dir(), module+".db")))
-				var lost *storage.LostStoreError
+				var lost *store.LostStoreError
 				require.ErrorAs(t, newStore(t, module, a.Dir()).DB.Open(t.Context()), &lost)
 			}
 			// The recorded store need not be the one in the backup.

@@ -13,7 +13,9 @@ import (
 	"strings"
 
 	"holon/modules/runtime/db/disk"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
 	"holon/transport/runtime/formats"
 )
 
@@ -28,7 +30,7 @@ type RestoreParams struct {
 	Replace bool
 	// Prepare is an optional callback that can change a module's restored database before it replaces the live file. It returns how
 	// many changes of each kind it has made. These counts appear in RestoredStore.Prepared.
-	Prepare func(ctx context.Context, module string, tx storage.DBTX) (map[string]int64, error)
+	Prepare func(ctx context.Context, module string, tx sqlconn.DBTX) (map[string]int64, error)
 	// Fetch, if not nil, downloads a backup that is not in a local folder. It must write the modules' files into dir, verify them and
 	// return their manifest. The name of an unfinished file may end in .db.tmp.
 	//
@@ -84,10 +86,10 @@ const restoreLockFile = ".restore.lock"
 //
 // Besides errors of ctx, Prepare and the file system, Restore returns:
 //   - *DamagedError if the backup fails verification;
-//   - *storage.LockedError if a module is in use;
+//   - *disk.LockedError if a module is in use;
 //   - *ExistsError if data exists and Replace is not set;
 //   - *NoSpaceError if the disk is too full;
-//   - *storage.UnfinishedRestoreError if the swap failed, in which case the restore must be run again.
+//   - *store.UnfinishedRestoreError if the swap failed, in which case the restore must be run again.
 //
 // If another restore was finished first, a *PriorRestoreFinishedError wraps the error.
 func Restore(ctx context.Context, params RestoreParams) (result RestoreResult, err error) {
@@ -104,16 +106,16 @@ func Restore(ctx context.Context, params RestoreParams) (result RestoreResult, e
 	if err != nil {
 		return RestoreResult{}, fmt.Errorf("restore: %w", err)
 	}
-	if err := storage.MkdirAllSynced(r.DataDir); err != nil {
+	if err := disk.MkdirAllSynced(r.DataDir); err != nil {
 		return RestoreResult{}, fmt.Errorf("restore: make data dir: %w", err)
 	}
-	if r.owner, err = storage.FileOwnerOf(r.DataDir); err != nil {
+	if r.owner, err = disk.FileOwnerOf(r.DataDir); err != nil {
 		return RestoreResult{}, fmt.Errorf("restore: %w", err)
 	}
 	if err := r.checkBackupLocation(); err != nil {
 		return RestoreResult{}, fmt.Errorf("restore: %w", err)
 	}
-	lock, err := storage.Acquire(filepath.Join(r.DataDir, restoreLockFile), storage.ThisProcess(""))
+	lock, err := disk.Acquire(filepath.Join(r.DataDir, restoreLockFile), disk.ThisProcess(""))
 	if err != nil {
 		return RestoreResult{}, fmt.Errorf("restore: %w", err)
 	}
@@ -140,7 +142,7 @@ func Restore(ctx context.Context, params RestoreParams) (result RestoreResult, e
 type restorer struct {
 	RestoreParams
 	// owner is the owner of all files that the restore creates in the data dir.
-	owner storage.FileOwner
+	owner disk.FileOwner
 	// modules are the modules to restore, sorted by name.
 	modules []string
 	// manifest describes the whole backup. With Fetch, it is empty until the files have been fetched.
@@ -149,9 +151,9 @@ type restorer struct {
 
 // checkBackupLocation rejects a backup that lies inside the staging folder, because the restore would delete it.
 func (r *restorer) checkBackupLocation() error {
-	inside, err := isInside(r.From, storage.RestoreDir(r.DataDir))
+	inside, err := isInside(r.From, store.RestoreDir(r.DataDir))
 	if inside {
-		err = fmt.Errorf("the backup is in %s, the staging folder of a restore: move it elsewhere", storage.RestoreDir(r.DataDir))
+		err = fmt.Errorf("the backup is in %s, the staging folder of a restore: move it elsewhere", store.RestoreDir(r.DataDir))
 	}
 	return err
 }
@@ -159,13 +161,13 @@ func (r *restorer) checkBackupLocation() error {
 // finishInterruptedRestore completes an earlier restore that was interrupted while it replaced files, if there is such a restore.
 // sameRequest reports whether that restore had the same backup and modules as the current call.
 func (r *restorer) finishInterruptedRestore() (_ RestoreResult, sameRequest bool, err error) {
-	text, err := os.ReadFile(storage.SwapFile(r.DataDir))
+	text, err := os.ReadFile(store.SwapFile(r.DataDir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return RestoreResult{}, false, nil
 	}
 	var interrupted fileSwapPlan
 	if err == nil {
-		err = formats.Decode(storage.SwapFile(r.DataDir), text, storage.SwapFormat, &interrupted)
+		err = formats.Decode(store.SwapFile(r.DataDir), text, store.SwapFormat, &interrupted)
 	}
 	if err != nil {
 		return RestoreResult{}, false, fmt.Errorf("read the plan of an interrupted restore: %w", err)
@@ -265,11 +267,11 @@ func (r *restorer) existingFiles() (files []string, err error) {
 // copyBackupToStagingDir copies the backup's databases into the staging folder, where no module opens them, and gives each a new ID. It returns the
 // plan for moving them into the data dir.
 func (r *restorer) copyBackupToStagingDir(ctx context.Context) (*fileSwapPlan, error) {
-	dir := storage.RestoreDir(r.DataDir)
+	dir := store.RestoreDir(r.DataDir)
 	if err := disk.MkdirWithParentOwner(dir); err != nil {
 		return nil, fmt.Errorf("create the staging folder: %w", err)
 	}
-	if err := storage.SpillTo(ctx, dir); err != nil {
+	if err := sqlite.SpillTo(ctx, dir); err != nil {
 		return nil, err
 	}
 	copyTo := r.copyFromFolder
@@ -280,7 +282,7 @@ func (r *restorer) copyBackupToStagingDir(ctx context.Context) (*fileSwapPlan, e
 		return nil, err
 	}
 	plan := &fileSwapPlan{
-		Swap:     storage.Swap{Mark: formats.Mark{Format: storage.SwapFormat}, From: r.From, Modules: r.modules},
+		Swap:     store.Swap{Mark: formats.Mark{Format: store.SwapFormat}, From: r.From, Modules: r.modules},
 		Manifest: r.manifest, Staged: map[string]uint64{}, Memo: r.Memo,
 	}
 	for _, s := range r.selectedStores() {
@@ -293,18 +295,18 @@ func (r *restorer) copyBackupToStagingDir(ctx context.Context) (*fileSwapPlan, e
 		}
 		plan.Stores = append(plan.Stores, restored)
 	}
-	return plan, errors.Join(storage.SyncDir(dir), storage.SyncDir(r.DataDir))
+	return plan, errors.Join(disk.SyncDir(dir), disk.SyncDir(r.DataDir))
 }
 
 // prepareRestoredDatabase gives a restored database a new ID before it replaces the live file. In the same transaction it calls the caller's hook,
 // RestoreParams.Prepare.
 func (r *restorer) prepareRestoredDatabase(ctx context.Context, s Store) (RestoredStore, error) {
-	path := filepath.Join(storage.RestoreDir(r.DataDir), s.File)
+	path := filepath.Join(store.RestoreDir(r.DataDir), s.File)
 	restored := RestoredStore{Module: s.Module}
-	err := storage.Edit(ctx, path, s.Module, func(ctx context.Context, tx storage.DBTX) (err error) {
+	err := sqlite.Edit(ctx, path, s.Module, func(ctx context.Context, tx sqlconn.DBTX) (err error) {
 		// The original database may still exist somewhere, with newer data. A new ID keeps the restored copy from being confused with
 		// it.
-		if restored.StoreID, err = storage.AssignNewID(ctx, path, s.Module, tx); err == nil && r.Prepare != nil {
+		if restored.StoreID, err = sqlite.AssignNewID(ctx, path, s.Module, tx); err == nil && r.Prepare != nil {
 			restored.Prepared, err = r.Prepare(ctx, s.Module, tx)
 		}
 		return err
@@ -318,7 +320,7 @@ func (r *restorer) prepareRestoredDatabase(ctx context.Context, s Store) (Restor
 // removeStagingDir removes the staging folder with the files that a restore creates there. If the folder holds any other file, it
 // fails and removes nothing, because that file may be a user's only copy.
 func (r *restorer) removeStagingDir() error {
-	dir := storage.RestoreDir(r.DataDir)
+	dir := store.RestoreDir(r.DataDir)
 	info, err := os.Lstat(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -345,14 +347,14 @@ func (r *restorer) removeStagingDir() error {
 // isStagingFile reports whether a restore may create a file with this name in the staging folder. That includes MODULE.db.tmp, the
 // name of an unfinished download.
 func (r *restorer) isStagingFile(name string) bool {
-	swap := filepath.Base(storage.SwapFile(r.DataDir))
-	return isDatabaseFile(strings.TrimSuffix(name, ".tmp")) || storage.IsSpill(name) || name == swap || name == swap+unsavedSuffix
+	swap := filepath.Base(store.SwapFile(r.DataDir))
+	return isDatabaseFile(strings.TrimSuffix(name, ".tmp")) || sqlite.IsSpill(name) || name == swap || name == swap+unsavedSuffix
 }
 
 // lockModules takes the lock of each module, so that no node can open it.
-func (r *restorer) lockModules(modules []string) (locks []*storage.Lock, err error) {
+func (r *restorer) lockModules(modules []string) (locks []*disk.Lock, err error) {
 	for _, m := range modules {
-		l, err := storage.Acquire(storage.LockFile(r.DataDir, m), storage.ThisProcess(""))
+		l, err := disk.Acquire(store.LockFile(r.DataDir, m), disk.ThisProcess(""))
 		if err != nil {
 			return nil, errors.Join(err, releaseLocks(locks))
 		}
@@ -361,7 +363,7 @@ func (r *restorer) lockModules(modules []string) (locks []*storage.Lock, err err
 	return locks, nil
 }
 
-func releaseLocks(locks []*storage.Lock) (err error) {
+func releaseLocks(locks []*disk.Lock) (err error) {
 	for _, l := range locks {
 		err = errors.Join(err, l.Release())
 	}

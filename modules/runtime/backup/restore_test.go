@@ -15,8 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -26,7 +28,7 @@ func sha256Hex(b []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-func rearm(ctx context.Context, _ string, tx storage.DBTX) (map[string]int64, error) {
+func rearm(ctx context.Context, _ string, tx sqlconn.DBTX) (map[string]int64, error) {
 	return eventlog.PrepareRestoredLog(ctx, tx, time.Now())
 }
 
@@ -95,7 +97,7 @@ func TestRestoreReplaces(t *testing.T) {
 	require.NoError(t, a.insert(t.Context(), 1000, "later"))
 	request := backup.RestoreParams{From: p.To, DataDir: a.Dir()}
 	_, err := backup.Restore(t.Context(), request)
-	var locked *storage.LockedError
+	var locked *disk.LockedError
 	require.ErrorAs(t, err, &locked, "the node runs")
 	a.close(t)
 	b.close(t)
@@ -149,15 +151,15 @@ func TestRestoreThatEndsWhileStaging(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	request := backup.RestoreParams{
 		From: p.To, DataDir: a.Dir(), Replace: true,
-		Prepare: func(context.Context, string, storage.DBTX) (map[string]int64, error) { cancel(); return nil, nil },
+		Prepare: func(context.Context, string, sqlconn.DBTX) (map[string]int64, error) { cancel(); return nil, nil },
 	}
 	_, err := backup.Restore(ctx, request)
 	require.ErrorIs(t, err, context.Canceled)
-	require.NoDirExists(t, storage.RestoreDir(a.Dir()))
+	require.NoDirExists(t, store.RestoreDir(a.Dir()))
 
 	// A restore that is killed while staging leaves this behind, which does no harm.
-	require.NoError(t, os.Mkdir(storage.RestoreDir(a.Dir()), 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(storage.RestoreDir(a.Dir()), "alpha.db"), []byte("torn"), 0o600))
+	require.NoError(t, os.Mkdir(store.RestoreDir(a.Dir()), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(store.RestoreDir(a.Dir()), "alpha.db"), []byte("torn"), 0o600))
 	openStore(t, "alpha", a.Dir()).close(t)
 	request.Prepare = nil
 	_, err = backup.Restore(t.Context(), request)
@@ -195,7 +197,7 @@ func TestInterruptedRestoreIsFinished(t *testing.T) {
 			require.ErrorIs(t, err, crash)
 			for _, module := range []string{"alpha", "beta"} {
 				err := newStore(t, module, a.Dir()).DB.Open(t.Context())
-				var unfinished *storage.UnfinishedRestoreError
+				var unfinished *store.UnfinishedRestoreError
 				require.ErrorAs(t, err, &unfinished)
 				require.Equal(t, p.To, unfinished.From)
 				require.ErrorContains(t, err, "interrupted")
@@ -212,7 +214,7 @@ func TestInterruptedRestoreIsFinished(t *testing.T) {
 			require.NotEmpty(t, r.Stores[0].Prepared)
 			require.Equal(t, []string{"alpha.db", "alpha.db-wal", "alpha.store", "beta.db", "beta.store"}, dirEntries(t, r.Replaced))
 			requireNewStoreIDs(t, r, a, b)
-			require.NoDirExists(t, storage.RestoreDir(a.Dir()))
+			require.NoDirExists(t, store.RestoreDir(a.Dir()))
 			require.Equal(t, want, openStore(t, "alpha", a.Dir()).bodies(t))
 			openStore(t, "beta", a.Dir())
 		})
@@ -260,12 +262,12 @@ func TestInterruptedRestoreOfOneModule(t *testing.T) {
 		return nil
 	})
 	_, err := backup.Restore(t.Context(), request)
-	var unfinished *storage.UnfinishedRestoreError
+	var unfinished *store.UnfinishedRestoreError
 	require.ErrorAs(t, err, &unfinished)
 	require.Equal(t, []string{"alpha"}, unfinished.Modules)
 	openStore(t, "beta", a.Dir())
 	require.ErrorAs(t, newStore(t, "alpha", a.Dir()).DB.Open(t.Context()), &unfinished)
-	require.NoError(t, os.Remove(filepath.Join(storage.RestoreDir(a.Dir()), "alpha.db")))
+	require.NoError(t, os.Remove(filepath.Join(store.RestoreDir(a.Dir()), "alpha.db")))
 	request.BeforeStep(nil)
 	_, err = backup.Restore(t.Context(), request)
 	require.ErrorContains(t, err, "neither the copy")
@@ -278,5 +280,5 @@ func TestRestoreOntoAFullDisk(t *testing.T) {
 	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: p.To, DataDir: filepath.Join(root, "data")})
 	var room *backup.NoSpaceError
 	require.ErrorAs(t, err, &room)
-	require.NoDirExists(t, storage.RestoreDir(filepath.Join(root, "data")))
+	require.NoDirExists(t, store.RestoreDir(filepath.Join(root, "data")))
 }

@@ -10,6 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
@@ -28,10 +31,10 @@ type StoppedModules struct {
 // With s.Move, the modules' files are then moved to the folder replacedDir. If only that step fails, the backup is complete. The other
 // errors are those of Take and storage.CutStopped.
 func TakeStopped(ctx context.Context, p Params, s StoppedModules) (m Manifest, replacedDir string, err error) {
-	if p.owner, err = storage.FileOwnerOf(s.DataDir); err != nil {
+	if p.owner, err = disk.FileOwnerOf(s.DataDir); err != nil {
 		return Manifest{}, "", fmt.Errorf("take a backup: %w", err)
 	}
-	err = storage.CutStopped(ctx, s.DataDir, s.Modules, func(stores []*storage.DB, cut *storage.Cut) (err error) {
+	err = storage.CutStopped(ctx, s.DataDir, s.Modules, func(stores []*storage.DB, cut *sqlite.Cut) (err error) {
 		p.Stores, p.stoppedCut = stores, cut
 		if m, err = Take(ctx, p); err != nil || !s.Move {
 			return err
@@ -49,7 +52,7 @@ func TakeStopped(ctx context.Context, p Params, s StoppedModules) (m Manifest, r
 //
 // The files <module>.store, which hold the databases' IDs, stay in place. A node of any release then reports the databases as missing,
 // instead of creating empty databases.
-func moveToReplacedDir(dataDir string, m Manifest, owner storage.FileOwner) (string, error) {
+func moveToReplacedDir(dataDir string, m Manifest, owner disk.FileOwner) (string, error) {
 	name, err := storage.MakeReplacedDir(dataDir)
 	if err != nil {
 		return "", err
@@ -72,7 +75,7 @@ func moveToReplacedDir(dataDir string, m Manifest, owner storage.FileOwner) (str
 			}
 		}
 	}
-	return replacedDir, errors.Join(storage.SyncDir(replacedDir), storage.SyncDir(dataDir))
+	return replacedDir, errors.Join(disk.SyncDir(replacedDir), disk.SyncDir(dataDir))
 }
 
 // FindMovedStore finds a database that TakeStopped has moved aside after backing it up. It returns the backup's manifest, and the
@@ -80,7 +83,7 @@ func moveToReplacedDir(dataDir string, m Manifest, owner storage.FileOwner) (str
 func FindMovedStore(dataDir, storeID string) (m Manifest, replacedDir string) {
 	entries, _ := os.ReadDir(dataDir) // an unreadable data dir gives no result
 	for _, e := range slices.Backward(entries) {
-		if !strings.HasPrefix(e.Name(), storage.ReplacedPrefix) {
+		if !strings.HasPrefix(e.Name(), store.ReplacedPrefix) {
 			continue
 		}
 		replacedDir := filepath.Join(dataDir, e.Name())

@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -29,7 +31,7 @@ func TestTakeStopped(t *testing.T) {
 	t.Parallel()
 	s, p := killedNode(t), params(t)
 	p.OnPublish(func(bool) {
-		require.ErrorAs(t, newStore(t, "beta", s.DataDir).DB.Open(t.Context()), new(*storage.LockedError))
+		require.ErrorAs(t, newStore(t, "beta", s.DataDir).DB.Open(t.Context()), new(*disk.LockedError))
 	})
 	m, replacedDir, err := backup.TakeStopped(t.Context(), p, s)
 	require.NoError(t, err)
@@ -47,10 +49,10 @@ func TestTakeStoppedToMove(t *testing.T) {
 	t.Parallel()
 	s := killedNode(t)
 	s.Modules, s.Move = []string{"alpha"}, true
-	require.NoError(t, os.Remove(filepath.Join(s.DataDir, storage.RecordFileOf("alpha"))))
+	require.NoError(t, os.Remove(filepath.Join(s.DataDir, store.RecordFileOf("alpha"))))
 	m, replacedDir, err := backup.TakeStopped(t.Context(), params(t), s)
 	require.NoError(t, err)
-	require.ErrorAs(t, newStore(t, "alpha", s.DataDir).DB.Open(t.Context()), new(*storage.LostStoreError))
+	require.ErrorAs(t, newStore(t, "alpha", s.DataDir).DB.Open(t.Context()), new(*store.LostStoreError))
 	_, differences := backup.FindMovedStore(s.DataDir, m.Stores[0].StoreID)
 	require.Equal(t, replacedDir, differences)
 	beta := openStore(t, "beta", s.DataDir)
@@ -72,21 +74,21 @@ func TestTakeStoppedRefuses(t *testing.T) {
 		harm func(t *testing.T, dir string)
 		want any
 	}{
-		"in use": {func(t *testing.T, dir string) { openStore(t, "beta", dir) }, new(*storage.LockedError)},
+		"in use": {func(t *testing.T, dir string) { openStore(t, "beta", dir) }, new(*disk.LockedError)},
 		"damaged": {func(t *testing.T, dir string) {
 			openStore(t, "beta", dir).close(t)
 			file, err := os.ReadFile(filepath.Join(dir, "beta.db"))
 			require.NoError(t, err)
 			clear(file[len(file)-4096:])
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "beta.db"), file, 0o600))
-		}, new(*storage.CorruptError)},
+		}, new(*store.CorruptError)},
 		"another store": {func(t *testing.T, dir string) {
 			require.NoError(t, storage.RecordStore(dir, "beta", "another"))
-		}, new(*storage.OtherStoreError)},
+		}, new(*store.OtherStoreError)},
 		"half restored": {func(t *testing.T, dir string) {
-			require.NoError(t, os.Mkdir(storage.RestoreDir(dir), 0o700))
-			require.NoError(t, os.WriteFile(storage.SwapFile(dir), []byte(`{"modules": ["beta"]}`), 0o600))
-		}, new(*storage.UnfinishedRestoreError)},
+			require.NoError(t, os.Mkdir(store.RestoreDir(dir), 0o700))
+			require.NoError(t, os.WriteFile(store.SwapFile(dir), []byte(`{"modules": ["beta"]}`), 0o600))
+		}, new(*store.UnfinishedRestoreError)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
@@ -25,23 +26,23 @@ CREATE TABLE rows (n INTEGER PRIMARY KEY, body TEXT NOT NULL);
 CREATE INDEX rows_by_body ON rows (body, n);
 `)}}
 
-// store is a module's open database with an event log.
-type store struct {
+// testStore is a module's open database with an event log.
+type testStore struct {
 	*storage.DB
 	*eventlog.Log
-	sql *storage.Queries[storage.DBTX]
+	sql *storage.Queries[sqlconn.DBTX]
 }
 
-func newStore(t testing.TB, module, dir string) store {
+func newStore(t testing.TB, module, dir string) testStore {
 	t.Helper()
 	db, err := storage.New(storage.Params{Module: module, Dir: dir, Migrations: schema, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
-	raw := func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil }
-	return store{DB: db, Log: eventlog.New(db), sql: storage.Bind(db, raw)}
+	raw := func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil }
+	return testStore{DB: db, Log: eventlog.New(db), sql: storage.Bind(db, raw)}
 }
 
 // openStore opens a store and closes it at the end of the test.
-func openStore(t testing.TB, module, dir string) store {
+func openStore(t testing.TB, module, dir string) testStore {
 	t.Helper()
 	s := newStore(t, module, dir)
 	require.NoError(t, s.DB.Open(t.Context()))
@@ -49,34 +50,34 @@ func openStore(t testing.TB, module, dir string) store {
 	return s
 }
 
-func (s store) close(t testing.TB) {
+func (s testStore) close(t testing.TB) {
 	t.Helper()
 	require.NoError(t, s.Close(context.WithoutCancel(t.Context())))
 }
 
-func (s store) exec(ctx context.Context, text string, args ...any) error {
-	return s.sql.Write(ctx, func(ctx context.Context, db storage.DBTX) error {
+func (s testStore) exec(ctx context.Context, text string, args ...any) error {
+	return s.sql.Write(ctx, func(ctx context.Context, db sqlconn.DBTX) error {
 		_, err := db.ExecContext(ctx, text, args...)
 		return err
 	})
 }
 
-func (s store) insert(ctx context.Context, n int, body string) error {
+func (s testStore) insert(ctx context.Context, n int, body string) error {
 	return s.exec(ctx, `INSERT INTO rows (n, body) VALUES (?, ?)`, n, body)
 }
 
 // queryInt runs a query that returns a single number.
-func (s store) queryInt(t testing.TB, text string) (n int) {
+func (s testStore) queryInt(t testing.TB, text string) (n int) {
 	t.Helper()
-	require.NoError(t, s.sql.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, s.sql.Read(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 		return db.QueryRowContext(ctx, text).Scan(&n)
 	}))
 	return n
 }
 
-func (s store) bodies(t testing.TB) (all map[int]string) {
+func (s testStore) bodies(t testing.TB) (all map[int]string) {
 	t.Helper()
-	require.NoError(t, s.sql.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, s.sql.Read(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 		rows, err := db.QueryContext(ctx, `SELECT n, body FROM rows`)
 		if err != nil {
 			return err
@@ -100,9 +101,9 @@ func (s store) bodies(t testing.TB) (all map[int]string) {
 var eventTime = time.UnixMicro(1_790_000_000_000_000)
 
 // publish appends n events with a delivery each, and returns the deliveries.
-func (s store) publish(t testing.TB, n int) (all []model.Delivery) {
+func (s testStore) publish(t testing.TB, n int) (all []model.Delivery) {
 	t.Helper()
-	require.NoError(t, s.sql.Write(t.Context(), func(ctx context.Context, _ storage.DBTX) error {
+	require.NoError(t, s.sql.Write(t.Context(), func(ctx context.Context, _ sqlconn.DBTX) error {
 		for i := range n {
 			e := &model.Event{Topic: "rows.added", Key: strconv.Itoa(i), Time: eventTime, Data: []byte("{}")}
 			err := s.Ports().Log.Append(ctx, e, []string{"mail.rows"}, func(ds []model.Delivery) { all = append(all, ds...) })
@@ -116,9 +117,9 @@ func (s store) publish(t testing.TB, n int) (all []model.Delivery) {
 }
 
 // fill inserts n rows of a kilobyte each.
-func (s store) fill(t testing.TB, n int) {
+func (s testStore) fill(t testing.TB, n int) {
 	t.Helper()
-	require.NoError(t, s.sql.Write(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, s.sql.Write(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 		for i := range n {
 			body := fmt.Sprintf("%06d%s", i, strings.Repeat("x", 1000))
 			if _, err := db.ExecContext(ctx, `INSERT INTO rows (body) VALUES (?)`, body); err != nil {
@@ -130,7 +131,7 @@ func (s store) fill(t testing.TB, n int) {
 }
 
 // storesWithBackup returns two open stores with some rows, and a backup of them.
-func storesWithBackup(t *testing.T) (a, b store, p backup.Params) {
+func storesWithBackup(t *testing.T) (a, b testStore, p backup.Params) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	a, b = openStore(t, "alpha", dir), openStore(t, "beta", dir)
@@ -142,7 +143,7 @@ func storesWithBackup(t *testing.T) (a, b store, p backup.Params) {
 	return a, b, p
 }
 
-func params(t testing.TB, stores ...store) backup.Params {
+func params(t testing.TB, stores ...testStore) backup.Params {
 	t.Helper()
 	p := backup.Params{
 		To: filepath.Join(t.TempDir(), "monday"), Node: "box", Version: "1.2.3", Summary: eventlog.Summary,

@@ -9,13 +9,15 @@ import (
 	"path/filepath"
 	"slices"
 
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
 // fileSwapPlan describes the last phase of a restore, in which the copies in the staging folder replace the live files. It is saved as
 // swap.json, and holds everything that a later process needs to finish an interrupted restore.
 type fileSwapPlan struct {
-	storage.Swap
+	store.Swap
 	Manifest Manifest        `json:"manifest"`
 	Stores   []RestoredStore `json:"stores"`
 	// Staged holds the inode number of each module's restored file. After an interruption, the number shows whether that file has
@@ -41,7 +43,7 @@ func (p *fileSwapPlan) save(r *restorer, hasOldFiles bool) (err error) {
 			}
 		}()
 	}
-	file := storage.SwapFile(r.DataDir)
+	file := store.SwapFile(r.DataDir)
 	if err := writeJSON(file+unsavedSuffix, p, r.owner); err != nil {
 		return fmt.Errorf("write the plan of the restore: %w", err)
 	}
@@ -57,7 +59,7 @@ func (p *fileSwapPlan) save(r *restorer, hasOldFiles bool) (err error) {
 // execute replaces the live files of the plan's modules with the restored copies. It can be run again after an interruption at any
 // point. It takes no context, because stopping halfway is the worst outcome.
 func (p *fileSwapPlan) execute(r *restorer) (RestoreResult, error) {
-	err := storage.SyncDir(storage.RestoreDir(r.DataDir))
+	err := disk.SyncDir(store.RestoreDir(r.DataDir))
 	for _, module := range p.Modules {
 		if err == nil {
 			err = p.installRestoredModule(r, module)
@@ -74,12 +76,12 @@ func (p *fileSwapPlan) execute(r *restorer) (RestoreResult, error) {
 		err = r.beforeStep("done")
 	}
 	if err == nil {
-		err = os.Remove(storage.SwapFile(r.DataDir))
+		err = os.Remove(store.SwapFile(r.DataDir))
 	}
 	if err != nil {
-		return RestoreResult{}, fmt.Errorf("%w: %w", &storage.UnfinishedRestoreError{Dir: r.DataDir, Swap: p.Swap}, err)
+		return RestoreResult{}, fmt.Errorf("%w: %w", &store.UnfinishedRestoreError{Dir: r.DataDir, Swap: p.Swap}, err)
 	}
-	err = errors.Join(storage.SyncDir(storage.RestoreDir(r.DataDir)), r.removeStagingDir(), storage.SyncDir(r.DataDir))
+	err = errors.Join(disk.SyncDir(store.RestoreDir(r.DataDir)), r.removeStagingDir(), disk.SyncDir(r.DataDir))
 	if err != nil {
 		r.Log.Warn("the restore is complete, but the cleanup or the final sync failed", "data_dir", r.DataDir, "err", err)
 	}
@@ -94,7 +96,7 @@ func (p *fileSwapPlan) installRestoredModule(r *restorer, module string) error {
 	}
 	i := slices.IndexFunc(p.Stores, func(s RestoredStore) bool { return s.Module == module })
 	if i < 0 {
-		return fmt.Errorf("%s does not say which store of module %s was restored", storage.SwapFile(r.DataDir), module)
+		return fmt.Errorf("%s does not say which store of module %s was restored", store.SwapFile(r.DataDir), module)
 	}
 	if err := r.beforeStep("remember " + module); err != nil {
 		return err
@@ -105,8 +107,8 @@ func (p *fileSwapPlan) installRestoredModule(r *restorer, module string) error {
 // replaceDatabaseFiles moves a module's old files aside, and then moves the restored file into their place. It syncs the folder in between.
 // Otherwise a crash could leave the old journal beside the new file, and SQLite would apply it.
 func (p *fileSwapPlan) replaceDatabaseFiles(r *restorer, module string) error {
-	staged := filepath.Join(storage.RestoreDir(r.DataDir), storage.FileOf(module))
-	livePath := filepath.Join(r.DataDir, storage.FileOf(module))
+	staged := filepath.Join(store.RestoreDir(r.DataDir), store.FileOf(module))
+	livePath := filepath.Join(r.DataDir, store.FileOf(module))
 	if _, err := os.Lstat(staged); errors.Is(err, fs.ErrNotExist) {
 		return p.checkRestoredFileInPlace(module, livePath)
 	} else if err != nil {
@@ -114,14 +116,14 @@ func (p *fileSwapPlan) replaceDatabaseFiles(r *restorer, module string) error {
 	}
 	names := moduleFileNames(module)
 	if p.Replaced != "" { // without old files, the record is simply overwritten
-		names = append(names, storage.RecordFileOf(module))
+		names = append(names, store.RecordFileOf(module))
 	}
 	for _, name := range names {
 		if err := p.moveToReplacedDir(r, name); err != nil {
 			return err
 		}
 	}
-	if err := storage.SyncDir(r.DataDir); err != nil {
+	if err := disk.SyncDir(r.DataDir); err != nil {
 		return err
 	}
 	if err := r.beforeStep("place " + module); err != nil {
@@ -130,7 +132,7 @@ func (p *fileSwapPlan) replaceDatabaseFiles(r *restorer, module string) error {
 	if err := os.Rename(staged, livePath); err != nil {
 		return fmt.Errorf("move the copy of module %s into the data dir: %w", module, err)
 	}
-	return storage.SyncDir(r.DataDir)
+	return disk.SyncDir(r.DataDir)
 }
 
 // checkRestoredFileInPlace is called when a module's restored copy is missing from the staging folder. It returns nil if the copy is
@@ -142,7 +144,7 @@ func (p *fileSwapPlan) checkRestoredFileInPlace(module, livePath string) error {
 	}
 	if staged, recorded := p.Staged[module]; recorded && staged != inode {
 		return fmt.Errorf("the copy of module %s is gone, and %s is another file: put the copy back, or move %s away and "+
-			"restore again", module, livePath, filepath.Dir(storage.SwapFile(filepath.Dir(livePath))))
+			"restore again", module, livePath, filepath.Dir(store.SwapFile(filepath.Dir(livePath))))
 	}
 	return nil
 }
@@ -166,5 +168,5 @@ func (p *fileSwapPlan) moveToReplacedDir(r *restorer, name string) error {
 	if err := os.Rename(from, to); err != nil {
 		return fmt.Errorf("move a replaced file aside: %w", err)
 	}
-	return storage.SyncDir(filepath.Dir(to))
+	return disk.SyncDir(filepath.Dir(to))
 }

@@ -10,6 +10,10 @@ import (
 	"path/filepath"
 	"time"
 
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
@@ -27,7 +31,7 @@ type Params struct {
 	// Reserve is how many bytes must stay free on the backup's disk, and on the disks of the live databases.
 	Reserve int64
 	// Summary computes statistics for the manifest, such as the number of events, from the copy of one database. It may be nil.
-	Summary func(context.Context, storage.DBTX) (map[string]int64, error)
+	Summary func(context.Context, sqlconn.DBTX) (map[string]int64, error)
 	// Progress is called with the number of bytes of a module's file that have been copied so far. It may be nil.
 	Progress func(module string, done, total int64)
 	// Log receives the backup's log messages. It may be nil.
@@ -37,8 +41,8 @@ type Params struct {
 	onPublish func(after bool)
 	// stoppedCut holds the database snapshots to copy if the node is stopped. owner is the user who must own the backup's files. Only
 	// TakeStopped sets these two fields.
-	stoppedCut *storage.Cut
-	owner      storage.FileOwner
+	stoppedCut *sqlite.Cut
+	owner      disk.FileOwner
 }
 
 // Take writes a backup of open databases to the folder p.To. It pauses writers briefly at the start, and never blocks reads. If Take
@@ -47,8 +51,8 @@ type Params struct {
 // Besides errors of ctx and the file system, Take returns:
 //   - *TargetError if the folder cannot be used, before anything is written;
 //   - *NoSpaceError if a disk is low on space, before or during the copy;
-//   - *storage.LockedError if another process is writing the same backup;
-//   - *storage.CorruptError if a database is damaged;
+//   - *disk.LockedError if another process is writing the same backup;
+//   - *store.CorruptError if a database is damaged;
 //   - the status Unavailable if a database is closed, or its writer cannot be paused.
 func Take(ctx context.Context, p Params) (m Manifest, err error) {
 	began := time.Now()
@@ -120,7 +124,7 @@ func copyDatabases(ctx context.Context, p Params, t *targetDir) (_ Manifest, err
 		Topology: p.Topology,
 	}
 	for _, s := range cut.Snapshots {
-		store := Store{Module: s.Module(), File: storage.FileOf(s.Module())}
+		store := Store{Module: s.Module(), File: store.FileOf(s.Module())}
 		err := s.Copy(ctx, filepath.Join(t.partialDir, store.File), p.progressFunc(store.Module))
 		if err := errors.Join(err, s.Close(ctx)); err != nil {
 			return Manifest{}, err
@@ -131,16 +135,16 @@ func copyDatabases(ctx context.Context, p Params, t *targetDir) (_ Manifest, err
 }
 
 // DescribeStore checks the copy of a module's database in dir, and returns its entry for a manifest. summary is as in [Params].
-func DescribeStore(ctx context.Context, dir, module string, summary func(context.Context, storage.DBTX) (map[string]int64, error)) (Store, error) {
-	file := storage.FileOf(module)
+func DescribeStore(ctx context.Context, dir, module string, summary func(context.Context, sqlconn.DBTX) (map[string]int64, error)) (Store, error) {
+	file := store.FileOf(module)
 	path := filepath.Join(dir, file)
-	contents, err := storage.Examine(ctx, path, module)
+	contents, err := sqlite.Examine(ctx, path, module)
 	if err != nil {
 		return Store{}, fmt.Errorf("examine %s: %w", file, err)
 	}
 	s := Store{Module: module, File: file, StoreID: contents.StoreID, Schema: contents.Schema, Rows: contents.Rows}
 	if summary != nil {
-		err := storage.View(ctx, path, module, func(ctx context.Context, db storage.DBTX) (err error) {
+		err := sqlite.View(ctx, path, module, func(ctx context.Context, db sqlconn.DBTX) (err error) {
 			s.Summary, err = summary(ctx, db)
 			return err
 		})
@@ -193,18 +197,18 @@ func (p *Params) progressFunc(module string) func(done, total int64) error {
 	}
 }
 
-// attributeCorruptionToLiveFile rewrites a *storage.CorruptError so that it names the live database file instead of its copy in the
+// attributeCorruptionToLiveFile rewrites a *store.CorruptError so that it names the live database file instead of its copy in the
 // backup. Both have the same damage. The copy will be deleted, and the operator has to repair the live file.
 func (p *Params) attributeCorruptionToLiveFile(module string, err error) error {
-	corrupt, ok := errors.AsType[*storage.CorruptError](err)
+	corrupt, ok := errors.AsType[*store.CorruptError](err)
 	if !ok {
 		return err
 	}
-	path := storage.FileOf(module)
+	path := store.FileOf(module)
 	for _, d := range p.Stores {
 		if d.Module() == module {
 			path = filepath.Join(d.Dir(), path)
 		}
 	}
-	return &storage.CorruptError{Module: module, Path: path, Err: fmt.Errorf("found in its copy: %w", corrupt.Err)}
+	return &store.CorruptError{Module: module, Path: path, Err: fmt.Errorf("found in its copy: %w", corrupt.Err)}
 }

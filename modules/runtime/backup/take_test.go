@@ -16,6 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
@@ -72,7 +75,7 @@ func TestTakeIsOneInstant(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
-	stores := []store{openStore(t, "alpha", dir)}
+	stores := []testStore{openStore(t, "alpha", dir)}
 	for i := range 8 {
 		stores = append(stores, openStore(t, fmt.Sprint("between_", i), dir))
 	}
@@ -84,7 +87,7 @@ func TestTakeIsOneInstant(t *testing.T) {
 	for caller := range callers {
 		writers.Go(func() {
 			for n := caller; ctx.Err() == nil; n += callers {
-				for _, s := range []store{first, last} {
+				for _, s := range []testStore{first, last} {
 					if err := s.insert(t.Context(), n, ""); err != nil {
 						t.Error(err)
 						return
@@ -146,11 +149,11 @@ func TestTakeRefusesItsTarget(t *testing.T) {
 	if os.Chown(owned+".partial", os.Geteuid()+1, -1) != nil { // only root can
 		owned = linked
 	}
-	require.NoError(t, os.MkdirAll(filepath.Join(storage.RestoreDir(dir), "a"), 0o700))
+	require.NoError(t, os.MkdirAll(filepath.Join(store.RestoreDir(dir), "a"), 0o700))
 	for name, to := range map[string]string{
 		"the data dir": dir, "a file": file, "no parent": filepath.Join(dir, "no", "such"),
-		"a journal": filepath.Join(dir, "alpha.db-journal"), "a place of restores": storage.RestoreDir(dir),
-		"below a place of restores": filepath.Join(storage.RestoreDir(dir), "a", "b"), "below a file": filepath.Join(file, "a", "b"),
+		"a journal": filepath.Join(dir, "alpha.db-journal"), "a place of restores": store.RestoreDir(dir),
+		"below a place of restores": filepath.Join(store.RestoreDir(dir), "a", "b"), "below a file": filepath.Join(file, "a", "b"),
 		"another module's": filepath.Join(dir, "gone.db"), "hidden": filepath.Join(dir, ".b"), "nodes": filepath.Join(dir, "nodes"),
 		"replaced data": filepath.Join(dir, "replaced-x"), "somebody's folder": unknownFile, "certificates": filepath.Join(dir, "acme"),
 		"a backup that is not done": filepath.Join(t.TempDir(), "x.partial"),
@@ -206,7 +209,7 @@ func TestTakeTwiceAtOnce(t *testing.T) {
 	second := p
 	p.Progress = func(string, int64, int64) {
 		_, err := backup.Take(t.Context(), second)
-		var locked *storage.LockedError
+		var locked *disk.LockedError
 		require.ErrorAs(t, err, &locked)
 	}
 	_, err := backup.Take(t.Context(), p)
@@ -225,7 +228,7 @@ func TestTakeTwiceAtTheEnd(t *testing.T) {
 			require.ErrorContains(t, err, "not empty")
 			return
 		}
-		var locked *storage.LockedError
+		var locked *disk.LockedError
 		require.ErrorAs(t, err, &locked)
 	})
 	m, err := backup.Take(t.Context(), p)
@@ -265,7 +268,7 @@ func TestTakeThatIsCancelledLeavesNothing(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 	require.Empty(t, dirEntries(t, filepath.Dir(p.To)))
 
-	p.Summary = func(context.Context, storage.DBTX) (map[string]int64, error) { return nil, errors.New("no") }
+	p.Summary = func(context.Context, sqlconn.DBTX) (map[string]int64, error) { return nil, errors.New("no") }
 	_, err = backup.Take(t.Context(), p)
 	require.ErrorContains(t, err, "no")
 	require.Empty(t, dirEntries(t, filepath.Dir(p.To)))
@@ -320,9 +323,9 @@ func TestTakeOfADamagedStore(t *testing.T) {
 	second := p
 	second.To += "-2"
 	_, err = backup.Take(t.Context(), second)
-	require.ErrorIs(t, err, storage.ErrCorrupt)
+	require.ErrorIs(t, err, store.ErrCorrupt)
 	require.ErrorContains(t, err, "module alpha")
-	var corrupt *storage.CorruptError
+	var corrupt *store.CorruptError
 	require.ErrorAs(t, err, &corrupt)
 	require.Equal(t, "alpha", corrupt.Module)
 	require.Equal(t, filepath.Join(dir, "alpha.db"), corrupt.Path, "the store and not its copy")

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
@@ -19,7 +21,7 @@ import (
 // complete.
 type targetDir struct {
 	dir, partialDir string
-	lock            *storage.Lock
+	lock            *disk.Lock
 }
 
 const (
@@ -65,7 +67,7 @@ func (t *targetDir) createAndLock(node string) (err error) {
 			err = t.checkExistingPartialDir()
 		}
 		if err == nil {
-			t.lock, err = storage.Acquire(filepath.Join(t.partialDir, lockFileName), storage.ThisProcess(node))
+			t.lock, err = disk.Acquire(filepath.Join(t.partialDir, lockFileName), disk.ThisProcess(node))
 		}
 		if !errors.Is(err, fs.ErrNotExist) {
 			break
@@ -74,7 +76,7 @@ func (t *targetDir) createAndLock(node string) (err error) {
 	if isLockUnsupported(err) {
 		// The file system has no locks, so continue without one. The operator must then avoid two simultaneous backups with the same
 		// name.
-		t.lock, err = &storage.Lock{}, nil
+		t.lock, err = &disk.Lock{}, nil
 	}
 	if err != nil {
 		return fmt.Errorf("create the folder for the backup: %w", err)
@@ -86,7 +88,7 @@ func (t *targetDir) createAndLock(node string) (err error) {
 //
 // The folder stays locked until after the rename. Otherwise another backup with this name would treat the folder as left by a crash.
 func (t *targetDir) renameToFinalName(p Params) error {
-	if err := storage.SyncDir(t.partialDir); err != nil {
+	if err := disk.SyncDir(t.partialDir); err != nil {
 		return err
 	}
 	if p.onPublish != nil {
@@ -101,8 +103,8 @@ func (t *targetDir) renameToFinalName(p Params) error {
 	if p.onPublish != nil {
 		p.onPublish(true)
 	}
-	err := errors.Join(storage.SyncDir(filepath.Dir(t.dir)),
-		os.Remove(filepath.Join(t.dir, lockFileName)), storage.SyncDir(t.dir), t.lock.Release())
+	err := errors.Join(disk.SyncDir(filepath.Dir(t.dir)),
+		os.Remove(filepath.Join(t.dir, lockFileName)), disk.SyncDir(t.dir), t.lock.Release())
 	if err != nil {
 		p.Log.Warn("the backup is complete, but the cleanup or the final sync failed", "dir", t.dir, "err", err)
 	}
@@ -110,7 +112,7 @@ func (t *targetDir) renameToFinalName(p Params) error {
 }
 
 // setOwner changes the owner of the backup's folder and of the database files in it.
-func (t *targetDir) setOwner(m Manifest, owner storage.FileOwner) error {
+func (t *targetDir) setOwner(m Manifest, owner disk.FileOwner) error {
 	for _, s := range m.Stores {
 		f, err := os.OpenFile(filepath.Join(t.partialDir, s.File), os.O_RDONLY|syscall.O_NOFOLLOW, 0)
 		if err != nil {
@@ -194,7 +196,7 @@ func checkTargetDir(dir string, stores []*storage.DB) error {
 		return &TargetError{Dir: dir, Reason: "names that end in " + partialSuffix + " are reserved for unfinished backups"}
 	}
 	for _, s := range stores {
-		inside, err := isInside(filepath.Dir(dir), storage.RestoreDir(s.Dir()))
+		inside, err := isInside(filepath.Dir(dir), store.RestoreDir(s.Dir()))
 		if err != nil {
 			return err
 		}
@@ -226,11 +228,11 @@ func checkTargetDir(dir string, stores []*storage.DB) error {
 func isReservedName(name string) bool {
 	module, _, dotted := strings.Cut(name, ".")
 	if strings.Contains(module, "-") { // with a dash, reserve only the names of a module's files, so that before-v1.2 is allowed
-		dotted = slices.ContainsFunc([]string{storage.FileOf(module), storage.RecordFileOf(module), storage.LockFile("", module)},
+		dotted = slices.ContainsFunc([]string{store.FileOf(module), store.RecordFileOf(module), store.LockFile("", module)},
 			func(file string) bool { return strings.HasPrefix(name, file) })
 	}
-	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, storage.ReplacedPrefix) ||
-		dotted && storage.IsModule(module) || slices.Contains([]string{"nodes", "acme", filepath.Base(storage.RestoreDir(""))}, name)
+	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, store.ReplacedPrefix) ||
+		dotted && store.IsModule(module) || slices.Contains([]string{"nodes", "acme", filepath.Base(store.RestoreDir(""))}, name)
 }
 
 // isMountPoint reports whether dir is on another device than its parent.

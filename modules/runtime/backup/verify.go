@@ -10,13 +10,13 @@ import (
 	"slices"
 	"strings"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlite"
 )
 
 // Verify checks that a node could run on the backup in dir. Each file must match its checksum, pass SQLite's full integrity check, and
 // have the contents that the manifest lists. Verify writes nothing, so the backup may be on a read-only disk.
 //
-// It returns a *DamagedError or the error of ctx. The *DamagedError wraps storage.ErrCorrupt if a file fails the integrity check.
+// It returns a *DamagedError or the error of ctx. The *DamagedError wraps store.ErrCorrupt if a file fails the integrity check.
 func Verify(ctx context.Context, dir string) (Manifest, error) {
 	m, err := Read(dir)
 	if err != nil {
@@ -45,7 +45,7 @@ func verifyFile(ctx context.Context, path string, s Store) error {
 	case sum != s.SHA256:
 		return fmt.Errorf("%s was changed: its SHA-256 is %s and not %s", s.File, sum, s.SHA256)
 	}
-	contents, err := storage.Examine(ctx, path, s.Module)
+	contents, err := sqlite.Examine(ctx, path, s.Module)
 	switch {
 	case err != nil:
 		return fmt.Errorf("examine %s: %w", s.File, err)
@@ -59,7 +59,7 @@ func verifyFile(ctx context.Context, path string, s Store) error {
 const maxDifferences = 5
 
 // compareContents compares a file's schema versions and row counts with its entry in the manifest.
-func compareContents(contents storage.Contents, s Store) error {
+func compareContents(contents sqlite.Contents, s Store) error {
 	differences := diffCounts(contents.Schema, s.Schema, "the schema of %s has version %d", "the schema of %s is missing")
 	differences = append(differences, diffCounts(contents.Rows, s.Rows, "%s has %d rows", "%s is missing")...)
 	if len(differences) == 0 {

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/backup"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -96,7 +96,7 @@ func TestVerifyChecksIntegrity(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, b, 0o600))
 	alterManifest(func(m *backup.Manifest) { m.Stores[0].SHA256 = sha256Hex(b) })(t, p.To)
 	_, err = backup.Verify(t.Context(), p.To)
-	require.ErrorIs(t, err, storage.ErrCorrupt)
+	require.ErrorIs(t, err, store.ErrCorrupt)
 	require.ErrorContains(t, err, path)
 }
 

@@ -6,7 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/write"
 	"holon/transport/runtime/wake"
 )
 
@@ -71,7 +72,7 @@ func (s *Scheduler) runWhenLeaseAvailable(ctx context.Context, e *parsedSchedule
 // because usually another node holds the lease.
 func (s *Scheduler) tryAcquireLease(ctx context.Context, e *parsedSchedule) bool {
 	var taken bool
-	err := s.claimReads.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
+	err := s.claimReads.Read(ctx, func(ctx context.Context, q sqlconn.DBTX) error {
 		return q.QueryRowContext(ctx, isClaimedSQL, e.storedName(), s.claimantID).Scan(&taken)
 	})
 	if err != nil || taken {
@@ -128,9 +129,9 @@ func (s *Scheduler) runWhileLeaseHeld(ctx context.Context, e *parsedSchedule, le
 // another node has stored, and passes it to Run.
 func (s *Scheduler) renewLease(ctx context.Context, e *parsedSchedule, acceptsRuns bool) error {
 	runRequested := false
-	// This write frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED on PostgreSQL,
+	// This write frees no disk space. write.MarkFreeing is used for its other effects: the write runs at READ COMMITTED on PostgreSQL,
 	// and it is allowed on a full disk.
-	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q storage.DBTX) (err error) {
+	err := s.queries.Write(write.MarkFreeing(ctx), func(ctx context.Context, q sqlconn.DBTX) (err error) {
 		if err = s.renewLeaseInTx(ctx, q, e); err == nil && acceptsRuns {
 			runRequested, err = execAndReportRowChanged(ctx, q, takeRunRequestSQL, e.storedName())
 		}
@@ -153,7 +154,7 @@ func (s *Scheduler) warnIfRunIgnoresCancel(holdCtx, runCtx context.Context, e *p
 
 // renewLeaseInTx ensures that the transaction q commits only while this node holds the schedule's lease. It renews the lease, or
 // returns errClaimLost if another node has taken it. The lease's row stays locked until the commit. On SQLite it does nothing.
-func (s *Scheduler) renewLeaseInTx(ctx context.Context, q storage.DBTX, e *parsedSchedule) error {
+func (s *Scheduler) renewLeaseInTx(ctx context.Context, q sqlconn.DBTX, e *parsedSchedule) error {
 	if s.claimantID == "" {
 		return nil
 	}
@@ -166,9 +167,9 @@ func (s *Scheduler) renewLeaseInTx(ctx context.Context, q storage.DBTX, e *parse
 
 // execInTransaction runs a statement in its own transaction, and reports whether it changed a row.
 func (s *Scheduler) execInTransaction(ctx context.Context, statement string, args ...any) (changed bool, err error) {
-	// This write frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED on PostgreSQL,
+	// This write frees no disk space. write.MarkFreeing is used for its other effects: the write runs at READ COMMITTED on PostgreSQL,
 	// and it is allowed on a full disk.
-	err = s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q storage.DBTX) (err error) {
+	err = s.queries.Write(write.MarkFreeing(ctx), func(ctx context.Context, q sqlconn.DBTX) (err error) {
 		changed, err = execAndReportRowChanged(ctx, q, statement, args...)
 		return err
 	})
@@ -176,7 +177,7 @@ func (s *Scheduler) execInTransaction(ctx context.Context, statement string, arg
 }
 
 // execAndReportRowChanged runs a statement, and reports whether it changed a row.
-func execAndReportRowChanged(ctx context.Context, q storage.DBTX, statement string, args ...any) (bool, error) {
+func execAndReportRowChanged(ctx context.Context, q sqlconn.DBTX, statement string, args ...any) (bool, error) {
 	r, err := q.ExecContext(ctx, statement, args...)
 	if err != nil {
 		return false, err

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"holon/modules/runtime/db/ownschema"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/writeflag"
 	"holon/modules/storage"
 	"holon/transport/runtime/wake"
@@ -64,9 +65,9 @@ const (
 // Scheduler runs the schedules of one module, each in its own goroutine.
 type Scheduler struct {
 	entries []*parsedSchedule
-	queries *storage.Queries[storage.DBTX]
+	queries *storage.Queries[sqlconn.DBTX]
 	// claimReads is for the queries that find out which node holds the lease on a schedule. These reads need no transaction.
-	claimReads *storage.Queries[storage.DBTX]
+	claimReads *storage.Queries[sqlconn.DBTX]
 	log        *slog.Logger
 	now        func() time.Time
 	// claimantID identifies this scheduler as the holder of leases on schedules in PostgreSQL. It is empty on SQLite, where only one
@@ -119,7 +120,7 @@ func New(db *storage.DB, schedules []Schedule, log *slog.Logger, now func() time
 		return nil, err
 	}
 	db.Attach(Tables().Migrations, migrations)
-	prepare := func(_ context.Context, c storage.DBTX) (storage.DBTX, error) {
+	prepare := func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) {
 		return ownTables{c, ownschema.Qualifier(db)}, nil
 	}
 	s.queries, s.claimReads = storage.Bind(db, prepare), storage.BindReadCommitted(db, prepare)
@@ -136,7 +137,7 @@ func (s *Scheduler) StoreUnder(storedName func(name string) string) {
 
 // ownTables runs the scheduler's statements on its own tables, even if the module has adopted tables with the same names.
 type ownTables struct {
-	storage.DBTX
+	sqlconn.DBTX
 	qualify func(statement string) string
 }
 
@@ -315,7 +316,7 @@ func (e *parsedSchedule) definition() string { return e.Zone + " " + e.Cron }
 // were saved with those times. If nothing is stored yet, the times are zero and spec is empty.
 func (s *Scheduler) readState(ctx context.Context, e *parsedSchedule) (state State, spec string, err error) {
 	var next, began, ended int64
-	err = s.queries.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
+	err = s.queries.Read(ctx, func(ctx context.Context, q sqlconn.DBTX) error {
 		err := q.QueryRowContext(ctx, "SELECT spec, next, began, ended, outcome FROM {schedules} WHERE name = $1", e.storedName()).
 			Scan(&spec, &next, &began, &ended, &state.Fault)
 		if errors.Is(err, sql.ErrNoRows) {
@@ -330,7 +331,7 @@ func (s *Scheduler) readState(ctx context.Context, e *parsedSchedule) (state Sta
 
 // writeState stores a schedule's state. It returns errClaimLost if another node has taken the schedule over.
 func (s *Scheduler) writeState(ctx context.Context, e *parsedSchedule, state State) error {
-	return s.queries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q storage.DBTX) error {
+	return s.queries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q sqlconn.DBTX) error {
 		if err := s.renewLeaseInTx(ctx, q, e); err != nil {
 			return err
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -50,7 +50,7 @@ func TestCleanup(t *testing.T) {
 // receipts counts till's receipts.
 func (h *fixture) receipts(t *testing.T) (n int) {
 	t.Helper()
-	require.NoError(t, h.till.queries.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, h.till.queries.Read(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 		return db.QueryRowContext(ctx, `SELECT count(*) FROM inbox`).Scan(&n)
 	}))
 	return n

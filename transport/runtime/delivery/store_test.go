@@ -14,6 +14,7 @@ import (
 
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
@@ -28,7 +29,7 @@ type module struct {
 	model.InboxPort
 	model.TimerPort
 	db      *storage.DB
-	queries *storage.Queries[storage.DBTX]
+	queries *storage.Queries[sqlconn.DBTX]
 	dir     string
 	// address is that of the database on PostgreSQL.
 	address string
@@ -72,20 +73,20 @@ func openStore(t testing.TB, p storage.Params) *module {
 	log := eventlog.New(db)
 	ports := log.Ports()
 	m := &module{Log: log, LogPort: ports.Log, AdminPort: ports.Admin, InboxPort: ports.Inbox, TimerPort: ports.Timers, db: db, dir: p.Dir}
-	m.queries = storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
+	m.queries = storage.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	return m
 }
 
 func (m *module) Update(ctx context.Context, fn func(context.Context) error) error {
-	return m.queries.Write(ctx, func(ctx context.Context, _ storage.DBTX) error { return fn(ctx) })
+	return m.queries.Write(ctx, func(ctx context.Context, _ sqlconn.DBTX) error { return fn(ctx) })
 }
 
 // exec runs a statement.
 func (m *module) exec(t *testing.T, text string, args ...any) {
 	t.Helper()
-	require.NoError(t, m.queries.Write(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, m.queries.Write(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 		_, err := db.ExecContext(ctx, text, args...)
 		return err
 	}))

@@ -13,8 +13,8 @@
 //
 // # Rounds
 //
-//  1. After each commit, a store's writer records the numbers of the written pages in the bitmap of a storage.Follower.
-//  2. storage.ReadChanges begins a read transaction in all stores at one instant, and the round encodes the recorded pages into local
+//  1. After each commit, a store's writer records the numbers of the written pages in the bitmap of a sqlite.Follower.
+//  2. sqlite.ReadChanges begins a read transaction in all stores at one instant, and the round encodes the recorded pages into local
 //     buffers. This step does not wait for the network, so SQLite restarts its journals as usual.
 //  3. The round uploads one file for every module, all with the same transaction ID, and retries until that succeeds. Only then does the
 //     next round begin.

@@ -13,6 +13,7 @@ import (
 
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
+	"holon/modules/runtime/db/sqlite"
 	"holon/modules/storage"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
@@ -200,7 +201,7 @@ func (s *generationWriter) backUpChanges(ctx context.Context, t backupTask) erro
 			err = s.rounds.bufferChanges(ctx, modules, last)
 		}
 		// the backoff keeps a large read that always fails from using a whole CPU
-		if backoff = 10 * time.Since(began); errors.Is(err, storage.ErrChangesLost) {
+		if backoff = 10 * time.Since(began); errors.Is(err, sqlite.ErrChangesLost) {
 			return permanentError{err}
 		}
 		return err

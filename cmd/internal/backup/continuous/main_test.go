@@ -28,6 +28,8 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/configs/runtime/loader"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
 	"holon/modules/storage"
 )
 
@@ -221,10 +223,10 @@ func (n *testNode) restore(g *archive.Generation, module string, id ltx.TXID) (s
 	ctx, options := n.t.Context(), litestream.NewRestoreOptions()
 	options.OutputPath, options.TXID = filepath.Join(n.t.TempDir(), "db"), id
 	require.NoError(n.t, litestream.NewReplicaWithClient(nil, g.ModuleFolder(module).LitestreamClient()).Restore(ctx, options))
-	_, err := storage.Examine(ctx, options.OutputPath, module)
+	_, err := sqlite.Examine(ctx, options.OutputPath, module)
 	require.NoError(n.t, err)
 	got := rows{}
-	require.NoError(n.t, storage.View(ctx, options.OutputPath, module, func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(n.t, sqlite.View(ctx, options.OutputPath, module, func(ctx context.Context, db sqlconn.DBTX) error {
 		all, err := db.QueryContext(ctx, "SELECT id, body FROM rows")
 		require.NoError(n.t, err)
 		defer all.Close()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/backup/continuous/archive"
+	"holon/modules/runtime/db/sqlite"
 	"holon/modules/storage"
 	"holon/transport/runtime/formats"
 	"holon/transport/status"
@@ -25,14 +26,14 @@ type generationPlanner struct {
 	retention *retentionWorker
 	writers   sync.WaitGroup
 
-	// mu guards the fields below. It is also held while a storage.Follower is created, continued or closed. Lock it before
+	// mu guards the fields below. It is also held while a sqlite.Follower is created, continued or closed. Lock it before
 	// lagTracker.mu.
 	mu sync.Mutex
 	// cancelAll ends all goroutines of the Writer. It is nil before start, and never changes afterwards.
 	cancelAll context.CancelCauseFunc
 	// resumableFollowers holds a reader of changed pages for each store that is unchanged since the last clean stop. If every store
 	// has a reader, the backup continues without a new full copy. The method start empties the map.
-	resumableFollowers map[string]*storage.Follower
+	resumableFollowers map[string]*sqlite.Follower
 	// nextCopyAt is the earliest time at which a failed full copy is tried again.
 	nextCopyAt time.Time
 	stopped    bool
@@ -56,7 +57,7 @@ func (p *generationPlanner) addStore(ctx context.Context, db *storage.DB) {
 	if current == nil {
 		return
 	}
-	if m := current.rounds.findModule(db.Module()); m != nil && (!sameStore || m.follower.Continue(ctx, db) != nil) {
+	if m := current.rounds.findModule(db.Module()); m != nil && (!sameStore || db.ContinueFollowing(ctx, m.follower) != nil) {
 		current.cancelAndMarkCommitsUnsaved(time.Now())
 	}
 }
@@ -116,7 +117,7 @@ func (p *generationPlanner) stop() (started bool) {
 	return p.cancelAll != nil
 }
 
-func closeFollowers(followers map[string]*storage.Follower) {
+func closeFollowers(followers map[string]*sqlite.Follower) {
 	for _, f := range followers {
 		_ = f.Close() // a follower only reads, so no data can be lost
 	}
@@ -172,9 +173,9 @@ func (p *generationPlanner) startGenerationIfDue(ctx context.Context) {
 	p.startGenerationWriter(ctx, s, stores)
 }
 
-// openFollowers creates a storage.Follower, which reads changed database pages, for each store. The first read returns all pages.
-func openFollowers(ctx context.Context, stores map[string]*storage.DB) (map[string]*storage.Follower, error) {
-	followers := map[string]*storage.Follower{}
+// openFollowers creates a sqlite.Follower, which reads changed database pages, for each store. The first read returns all pages.
+func openFollowers(ctx context.Context, stores map[string]*storage.DB) (map[string]*sqlite.Follower, error) {
+	followers := map[string]*sqlite.Follower{}
 	for module, db := range stores {
 		f, err := db.Follow(ctx, "")
 		if err != nil {
@@ -189,7 +190,7 @@ func openFollowers(ctx context.Context, stores map[string]*storage.DB) (map[stri
 	return followers, nil
 }
 
-func (p *generationPlanner) newGenerationWriter(id archive.ID, stores map[string]*storage.DB, followers map[string]*storage.Follower) *generationWriter {
+func (p *generationPlanner) newGenerationWriter(id archive.ID, stores map[string]*storage.DB, followers map[string]*sqlite.Follower) *generationWriter {
 	g := archive.NewGeneration(p.shared.Target, archive.Generation{Mark: formats.Mark{Release: p.shared.Release}, ID: id, Stores: map[string]string{}})
 	s := &generationWriter{shared: p.shared, moves: p.moves, retention: p.retention, onPublished: p.handleGenerationPublished, generation: g}
 	s.rounds = &changeUploader{writerID: rand.Uint64(), writtenBytes: p.shared.writtenBytes}
@@ -239,7 +240,7 @@ func (p *generationPlanner) handleWriterExit(s *generationWriter, err error, too
 	defer p.shared.changed.Send()
 	wasCopying := p.lag.removeWriter(s, err)
 	failed := err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, errOutdated) &&
-		(!wasCopying || !errors.Is(err, storage.ErrChangesLost)) // expected when a module restarts or moves during the copy
+		(!wasCopying || !errors.Is(err, sqlite.ErrChangesLost)) // expected when a module restarts or moves during the copy
 	if wasCopying && failed {
 		p.nextCopyAt = time.Now().Add(min(max(10*took, p.shared.limits.pollInterval), maxCopyBackoff))
 	}

@@ -14,17 +14,17 @@ import (
 
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlite"
 )
 
 // errConflictingWriter means that a second node has written to this node's generation (a full copy plus later changes).
 var errConflictingWriter = errors.New("another node with this name and a copy of this data dir has written to the generation: give that copy another backup.to, or none")
 
-// moduleBackup holds what is needed to back up one module: the storage.Follower that reads its changes, a buffer, and the client for its
+// moduleBackup holds what is needed to back up one module: the sqlite.Follower that reads its changes, a buffer, and the client for its
 // folder in the generation.
 type moduleBackup struct {
 	module   string
-	follower *storage.Follower
+	follower *sqlite.Follower
 	client   litestream.ReplicaClient
 
 	// buffer holds the module's changes until they are uploaded. The field uploaded is true afterwards. closedState is the fingerprint
@@ -139,15 +139,15 @@ func earliestNonZero(a, b time.Time) time.Time {
 
 // bufferChanges reads the changed pages of each module into that module's upload buffer. It buffers nothing if no page has changed.
 func (r *changeUploader) bufferChanges(ctx context.Context, modules []*moduleBackup, last archive.PointInTime) error {
-	followers := make([]*storage.Follower, len(modules))
+	followers := make([]*sqlite.Follower, len(modules))
 	for i, m := range modules {
 		followers[i] = m.follower
 	}
-	err := storage.ReadChanges(ctx, followers, 0, func(changes []storage.Changes) error {
+	err := sqlite.ReadChanges(ctx, followers, 0, func(changes []sqlite.Changes) error {
 		for i, c := range changes {
 			modules[i].closedState = c.Closed
 		}
-		if !slices.ContainsFunc(changes, func(c storage.Changes) bool { return c.Count > 0 }) {
+		if !slices.ContainsFunc(changes, func(c sqlite.Changes) bool { return c.Count > 0 }) {
 			return nil
 		}
 		// The time is rounded up, so that a restore to a given time contains no later commit. It increases even if the clock is set

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"holon/cmd/internal/terminal"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
 )
 
 const (
@@ -66,7 +66,7 @@ func (b *uploadBuffer) flush() (err error) {
 
 // checkFreeSpace returns errNoSpace if writing extraBytes would leave too little free space in the data dir.
 func (b *uploadBuffer) checkFreeSpace(extraBytes int64) error {
-	free, err := storage.Free(b.dataDir)
+	free, err := disk.Free(b.dataDir)
 	if err == nil && free-extraBytes < b.minFree+bufferFreeSpaceMargin {
 		return fmt.Errorf("%w (%s free, data.min_free is %s): a full copy needs up to the size of the data, so free space in %s",
 			errNoSpace, terminal.FormatBytes(free), terminal.FormatBytes(b.minFree), b.dataDir)

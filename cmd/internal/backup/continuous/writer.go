@@ -13,6 +13,7 @@ import (
 
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
+	"holon/modules/runtime/db/sqlite"
 	"holon/modules/storage"
 	"holon/transport/runtime/wake"
 )
@@ -117,7 +118,7 @@ func New(p Params, r prometheus.Registerer) (*Writer, error) {
 	s.limits.maxGenerationAge = min(s.limits.maxGenerationAge, p.Retention)
 	w := &Writer{shared: s, moves: &moveRecorder{shared: s}, retention: &retentionWorker{shared: s}}
 	w.lag = &lagTracker{shared: s, createdAt: time.Now(), stores: map[string]*storage.DB{}, backedUpUntil: map[string]time.Time{}}
-	w.planner = &generationPlanner{shared: s, lag: w.lag, moves: w.moves, retention: w.retention, resumableFollowers: map[string]*storage.Follower{}}
+	w.planner = &generationPlanner{shared: s, lag: w.lag, moves: w.moves, retention: w.retention, resumableFollowers: map[string]*sqlite.Follower{}}
 	return w, w.registerMetrics(r)
 }
 

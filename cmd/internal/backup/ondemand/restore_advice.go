@@ -15,21 +15,21 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/backup"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 )
 
 // AddRestoreAdvice adds the suitable restore command to an error about damaged data. It returns other errors unchanged.
 //
 // The command restores only the given modules, because any other module in the backup belongs to another node.
 func AddRestoreAdvice(err error, dir string, modules []string) error {
-	if unfinished, ok := errors.AsType[*storage.UnfinishedRestoreError](err); ok {
+	if unfinished, ok := errors.AsType[*store.UnfinishedRestoreError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(),
 			Next: RestoreCommand(unfinished.From, dir, restoreOnlyFlagValue(unfinished.From, unfinished.Modules)) + "   (this finishes the restore)"}
 	}
-	if !errors.Is(err, storage.ErrCorrupt) {
+	if !errors.Is(err, store.ErrCorrupt) {
 		return err
 	}
-	if lost, ok := errors.AsType[*storage.LostStoreError](err); ok && lost.Server != "" {
+	if lost, ok := errors.AsType[*store.LostStoreError](err); ok && lost.Server != "" {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "holon run --database " + databaseURL(lost.Server) + "   (with --database-prefix if you use one, and --database-modules if only some modules have their data there)" + adviceToContinueWithoutRestore(err)}
 	}
 	const fileAdvice = "\n    The file is unchanged. restore moves it to a folder replaced-<time> in the data dir. --only MODULE restores only one module."
@@ -47,7 +47,7 @@ func AddRestoreAdvice(err error, dir string, modules []string) error {
 // AddAdviceForMovedDatabase adds advice to the error about a missing database, if the command "holon backup --move" has moved that
 // database away. Other errors are returned unchanged.
 func AddAdviceForMovedDatabase(err error, s *settings.Settings) error {
-	lost, ok := errors.AsType[*storage.LostStoreError](err)
+	lost, ok := errors.AsType[*store.LostStoreError](err)
 	if !ok || lost.Server != "" {
 		return err
 	}
@@ -79,8 +79,8 @@ func restoreOnlyFlagValue(dir string, modules []string) []string {
 // adviceToContinueWithoutRestore returns advice on how to start a module with the flag --new-store. It returns "" unless err means
 // that the module's database is missing, or was swapped for another database.
 func adviceToContinueWithoutRestore(err error) string {
-	lost, isLost := errors.AsType[*storage.LostStoreError](err)
-	other, isOther := errors.AsType[*storage.OtherStoreError](err)
+	lost, isLost := errors.AsType[*store.LostStoreError](err)
+	other, isOther := errors.AsType[*store.OtherStoreError](err)
 	switch {
 	case isLost && lost.Journal:
 		return "\n    To continue without it, move its journal away, which holds the last commits; then: holon run --new-store " + lost.Module
@@ -127,7 +127,7 @@ func continuousBackupRestoreCommand(dataDir string, modules []string) string {
 	files, _ := os.ReadDir(dataDir) // files in this folder were just read, so an error is unlikely
 	for _, f := range files {
 		other, isStateFile := strings.CutSuffix(f.Name(), ".backup")
-		if isStateFile && storage.IsModule(other) && !slices.Contains(modules, other) && continuousBackupAddress(dataDir, other) == from {
+		if isStateFile && store.IsModule(other) && !slices.Contains(modules, other) && continuousBackupAddress(dataDir, other) == from {
 			return RestoreCommand(from, dataDir, modules)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/db/postgres"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 )
 
 // TestAdviceNamesTheServer checks that the advice contains a valid URL of the PostgreSQL server.
@@ -20,7 +20,7 @@ func TestAdviceNamesTheServer(t *testing.T) {
 	t.Parallel()
 	for _, where := range []string{"db:5432/shop", "[::1]:5432/shop", "/run/db:5432/shop", "@db:5432/a/b@c"} {
 		var advice *exit.Error
-		require.ErrorAs(t, AddRestoreAdvice(&storage.LostStoreError{Server: where}, "data", nil), &advice)
+		require.ErrorAs(t, AddRestoreAdvice(&store.LostStoreError{Server: where}, "data", nil), &advice)
 		database, err := postgres.Parse(strings.Trim(strings.Fields(advice.Next)[3], "'"))
 		require.NoError(t, err, advice.Next)
 		require.Equal(t, where, database.Where())
@@ -32,7 +32,7 @@ func TestAdviceNamesTheContinuousBackup(t *testing.T) {
 	dir := t.TempDir()
 	advice := func(modules ...string) string {
 		var e *exit.Error
-		require.ErrorAs(t, AddRestoreAdvice(&storage.LostStoreError{Module: "order"}, dir, modules), &e)
+		require.ErrorAs(t, AddRestoreAdvice(&store.LostStoreError{Module: "order"}, dir, modules), &e)
 		return e.Next
 	}
 	for _, module := range []string{"order", "user"} {

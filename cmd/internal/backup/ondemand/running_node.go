@@ -18,6 +18,8 @@ import (
 	"holon/cmd/internal/datadir"
 	"holon/modules"
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/runtime/wake"
@@ -134,7 +136,7 @@ func (m *Manager) recordFailure(ctx context.Context, to string, err error) error
 	m.failures.Inc()
 	f := &admin.BackupFault{Dir: to, At: time.Now().UTC().Truncate(time.Second), Reason: err.Error()}
 	level := slog.LevelWarn
-	if damaged, ok := errors.AsType[*storage.CorruptError](err); ok {
+	if damaged, ok := errors.AsType[*store.CorruptError](err); ok {
 		level, f.DamagedModule = slog.LevelError, damaged.Module
 	}
 	m.lastFailure.Store(f)
@@ -155,7 +157,7 @@ func toStatusError(err error) *status.Error {
 	code, reason, hint := status.Internal, "", ""
 	target, badTarget := errors.AsType[*backup.TargetError](err)
 	_, noSpace := errors.AsType[*backup.NoSpaceError](err)
-	_, locked := errors.AsType[*storage.LockedError](err)
+	_, locked := errors.AsType[*disk.LockedError](err)
 	switch {
 	case badTarget && target.Err != nil:
 		code, hint = status.Invalid, "give that user write access, or choose another folder"
@@ -165,7 +167,7 @@ func toStatusError(err error) *status.Error {
 		code, hint = status.StorageFull, "free space there, or choose another disk; a backup always leaves data.min_free free"
 	case locked:
 		code = status.Conflict
-	case errors.Is(err, storage.ErrCorrupt):
+	case errors.Is(err, store.ErrCorrupt):
 		reason, hint = admin.CodeDataCorrupt, "an earlier backup may be valid: check it with holon restore --dry-run --from and its folder"
 	case status.From(err).Reason == "storage_closed":
 		code, hint = status.Unavailable, "holon health says why that module is stopped, and holon restart MODULE starts it"

@@ -10,8 +10,9 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/status"
 )
 
@@ -36,12 +37,12 @@ func BackUpStoppedModules(ctx context.Context, s *settings.Settings, stopped bac
 
 // explainOfflineBackupError adds the next step for the operator to an error of BackUpStoppedModules.
 func explainOfflineBackupError(err error, stopped backup.StoppedModules) error {
-	locked, isLocked := errors.AsType[*storage.LockedError](err)
+	locked, isLocked := errors.AsType[*disk.LockedError](err)
 	switch hint := toStatusError(err).Details[status.DetailHint]; {
 	case isLocked && locked.Owner.Node != "":
 		return &exit.Error{Code: exit.InUse, Text: err.Error(),
 			Next: "stop that node first: holon drain " + locked.Owner.Node + " --exit   (or leave its modules out with --only)"}
-	case hint != "" && !errors.Is(err, storage.ErrCorrupt):
+	case hint != "" && !errors.Is(err, store.ErrCorrupt):
 		return exit.Errorf(hint, "%v", err)
 	}
 	return AddRestoreAdvice(err, stopped.DataDir, stopped.Modules)

@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/datadir/moves"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
@@ -54,7 +55,7 @@ func CaptureSnapshot(dataDir string, log *slog.Logger, peers ...string) json.Raw
 	r.Peers = slices.Compact(slices.Sorted(slices.Values(peers)))
 	files, err := os.ReadDir(dataDir)
 	for _, f := range files {
-		if module, isStoreRecord := strings.CutSuffix(f.Name(), storage.RecordFileOf("")); isStoreRecord && storage.IsModule(module) {
+		if module, isStoreRecord := strings.CutSuffix(f.Name(), store.RecordFileOf("")); isStoreRecord && store.IsModule(module) {
 			id, server, recordErr := storage.RecordedStore(dataDir, module)
 			if err = errors.Join(err, recordErr); id != "" {
 				r.Stores[module] = Store{ID: id, Server: server}
@@ -86,8 +87,8 @@ func Parse(text json.RawMessage) (Snapshot, error) {
 	if err := json.Unmarshal(text, &r); err != nil {
 		return Snapshot{}, err
 	}
-	for module, store := range r.Stores {
-		if !storage.IsModule(module) || store.ID == "" { // module names are used in paths
+	for module, s := range r.Stores {
+		if !store.IsModule(module) || s.ID == "" { // module names are used in paths
 			return Snapshot{}, fmt.Errorf("%q is not a module with a store", module)
 		}
 	}
@@ -106,7 +107,7 @@ func (r Snapshot) ModulesNotIn(modules []string) []string {
 // module whose database or store ID is in the data dir already.
 func (r Snapshot) Restore(dataDir, release string, restored []string) error {
 	for _, module := range r.ModulesNotIn(restored) {
-		if exists(filepath.Join(dataDir, storage.RecordFileOf(module))) || exists(filepath.Join(dataDir, storage.FileOf(module))) {
+		if exists(filepath.Join(dataDir, store.RecordFileOf(module))) || exists(filepath.Join(dataDir, store.FileOf(module))) {
 			continue
 		}
 		if err := storage.RecordServerStore(dataDir, module, r.Stores[module].ID, r.Stores[module].Server); err != nil {

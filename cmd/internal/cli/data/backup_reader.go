@@ -28,7 +28,8 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/backup"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/transport/runtime/formats"
 )
 
@@ -286,7 +287,7 @@ func (b *backupReader) explainError(err error, point *archive.RestorePoint) erro
 	damaged, isDamaged := errors.AsType[*archive.DamagedError](err)
 	unreadable, isUnreadable := errors.AsType[*archive.UnreadableGenerationError](err)
 	switch {
-	case hasErrorType[*formats.NewerError](err), hasErrorType[*storage.NewerStoreError](err):
+	case hasErrorType[*formats.NewerError](err), hasErrorType[*migrate.NewerStoreError](err):
 		return err // exit.MessageAndCode has the advice for these errors
 	case hasErrorType[*backup.ExistsError](err) && point != nil:
 		return exit.Errorf(b.suggestedCommandLine(point.Generation.Address(), b.at.Time)+" --replace"+moved, "%v", err)
@@ -307,7 +308,7 @@ func (b *backupReader) explainError(err error, point *archive.RestorePoint) erro
 			Next: "give --from a folder that holon backup has made, or the address in the setting backup.to; check that its disk is mounted"}
 	case hasErrorType[*backup.DamagedError](err):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "verify another backup: holon restore --dry-run --from, with its folder"}
-	case hasErrorType[*storage.UnfinishedRestoreError](err):
+	case hasErrorType[*store.UnfinishedRestoreError](err):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "repeat the command: it continues where it stopped"}
 	case hasErrorType[*backup.NoSpaceError](err), errors.Is(err, syscall.ENOSPC):
 		return exit.Errorf("free some space there, and repeat the command", "%v", err)
@@ -428,7 +429,7 @@ func runInterruptible(ctx context.Context, work func(context.Context) error) err
 	signal.Notify(pipes, syscall.SIGPIPE)
 	defer signal.Stop(pipes)
 	err := work(ctx)
-	if err != nil && ctx.Err() != nil && !hasErrorType[*storage.UnfinishedRestoreError](err) && !hasErrorType[*backup.PriorRestoreFinishedError](err) {
+	if err != nil && ctx.Err() != nil && !hasErrorType[*store.UnfinishedRestoreError](err) && !hasErrorType[*backup.PriorRestoreFinishedError](err) {
 		return errInterrupted
 	}
 	return err
@@ -460,9 +461,9 @@ func hasErrorType[E error](err error) bool {
 // findInterruptedRestore returns the saved plan of an earlier restore that did not finish. The plan counts only if it is for the same
 // continuous backup and the same --only. The restore can then be finished without reading the backup, which may have changed or be
 // unreachable.
-func (b *backupReader) findInterruptedRestore() (swap storage.Swap, ok bool) {
-	plan, err := os.ReadFile(storage.SwapFile(b.settings.Config.Data.Dir))
-	if err != nil || formats.Decode("", plan, storage.SwapFormat, &swap) != nil || !archive.IsGenerationAddress(swap.From) {
+func (b *backupReader) findInterruptedRestore() (swap store.Swap, ok bool) {
+	plan, err := os.ReadFile(store.SwapFile(b.settings.Config.Data.Dir))
+	if err != nil || formats.Decode("", plan, store.SwapFormat, &swap) != nil || !archive.IsGenerationAddress(swap.From) {
 		return swap, false // backup.Restore reports an unreadable plan
 	}
 	t, err := b.openBackupStorage(b.from)

@@ -12,7 +12,8 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/sqlite"
 )
 
 func newCompactCommand(e program.CommandEnvironment) *cobra.Command {
@@ -35,13 +36,13 @@ func newCompactCommand(e program.CommandEnvironment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			done := make([]storage.Compacted, 0, len(modules))
+			done := make([]sqlite.Compacted, 0, len(modules))
 			for _, module := range modules {
-				result, err := storage.Compact(c.Context(), s.Config.Data.Dir, module)
+				result, err := sqlite.Compact(c.Context(), s.Config.Data.Dir, module)
 				if datadir.IsDiskFull(err) {
 					return exit.Errorf("free some space there, and repeat the command", "%v", err)
 				}
-				if locked, ok := errors.AsType[*storage.LockedError](err); ok && locked.Owner.Node != "" {
+				if locked, ok := errors.AsType[*disk.LockedError](err); ok && locked.Owner.Node != "" {
 					return &exit.Error{Code: exit.InUse, Text: locked.Error(), Next: "stop node " + locked.Owner.Node + " first, and repeat the command"}
 				}
 				if err != nil {

@@ -25,7 +25,11 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/db/dbcopy"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/store"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/modules/storage"
 )
 
@@ -276,7 +280,7 @@ func (cp *dbCopyCommand) printNextSteps(w io.Writer, done []dbcopy.Result, s *se
 		next += " --data-dir " + terminal.ShellQuote(cp.dir)
 	}
 	onServer := slices.DeleteFunc(slices.Clone(all), func(module string) bool {
-		_, err := os.Stat(filepath.Join(cp.dir, storage.FileOf(module)))
+		_, err := os.Stat(filepath.Join(cp.dir, store.FileOf(module)))
 		return err == nil
 	})
 	if len(onServer) > 0 {
@@ -353,23 +357,23 @@ func (cp *dbCopyCommand) explainError(err error, s *settings.Settings, module st
 	case isDifferent:
 		return exit.Errorf(fmt.Sprintf("one of them was used after a copy that was interrupted. To keep what the server has, move %s to another folder.\n"+
 			`    To keep the file: ALTER SCHEMA "%s" RENAME TO "%s_old". Then repeat the command`, differ.File, schema, schema), "%v", err)
-	case hasErrorType[*storage.GrantError](err):
+	case hasErrorType[*pg.GrantError](err):
 		return exit.Errorf("then repeat the command", "%v", err)
-	case hasErrorType[*storage.OtherProgramError](err):
+	case hasErrorType[*pg.OtherProgramError](err):
 		return exit.Errorf("copy with that program, or name this program's schemas with --database-prefix", "%v", err)
-	case hasErrorType[*storage.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
+	case hasErrorType[*pg.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
 		return exit.Errorf("holon db init "+terminal.ShellQuote(postgres.Redact(cp.url))+settings.DatabasePrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
 	case hasErrorType[*dbcopy.IncompatibleError](err):
 		return exit.Errorf("correct that, and "+again, "%v", err)
 	case errors.Is(err, dbcopy.ErrPendingMigrations):
 		return exit.Errorf("start this release on the data once, or copy without --check, which migrates first", "%v", err)
-	case hasErrorType[*storage.LaterSchemaError](err):
+	case hasErrorType[*migrate.LaterSchemaError](err):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "copy with the release that ran last on this data"}
 	case postgres.KindOf(err) == postgres.Unavailable:
 		return exit.Errorf(again, "the database server at %s cannot be reached: %v", cp.server.Where(), err)
 	case datadir.IsDiskFull(err):
 		return exit.Errorf("free some space there, and "+again, "%v", err)
-	case module == "" || hasErrorType[*storage.LockedError](err):
+	case module == "" || hasErrorType[*disk.LockedError](err):
 		return err
 	}
 	return ondemand.AddRestoreAdvice(err, cp.dir, []string{module})

@@ -23,8 +23,9 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs/runtime/loader"
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 )
 
 // restoreCommand holds the flags of `holon restore`, and runs the restore or its dry run.
@@ -120,7 +121,7 @@ func (r *restoreCommand) restore(e program.CommandEnvironment) error {
 	dir, now := b.settings.Config.Data.Dir, time.Now()
 	p := backup.RestoreParams{
 		From: b.from, DataDir: dir, Only: b.only, Replace: r.replace, Log: log, Placed: newRestoreMetadataWriter(dir, b.settings.Program.Version),
-		Prepare: func(ctx context.Context, _ string, db storage.DBTX) (map[string]int64, error) {
+		Prepare: func(ctx context.Context, _ string, db sqlconn.DBTX) (map[string]int64, error) {
 			return eventlog.PrepareRestoredLog(ctx, db, now)
 		},
 	}
@@ -261,7 +262,7 @@ func (r *restoreCommand) writeSideEffects(w io.Writer, effects restoreSideEffect
 func (r *restoreCommand) restoreNodeWithoutModules(p backup.RestoreParams, point *archive.RestorePoint) error {
 	c := r.reader.cmd
 	if !r.dryRun {
-		if err := storage.MkdirAllSynced(p.DataDir); err != nil {
+		if err := disk.MkdirAllSynced(p.DataDir); err != nil {
 			return fmt.Errorf("cannot create the data dir: %w", err)
 		}
 		if err := p.Placed(backup.RestoreResult{}, p.Memo); err != nil {

@@ -17,8 +17,10 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/contract"
 )
 
@@ -119,7 +121,7 @@ func (o unrestoredModules) subscribersAheadOfBackup(ctx context.Context, backupD
 func (a *subscriberAheadOfBackup) countEventsAfterBackup(ctx context.Context, backupDir, dataDir, module string) error {
 	ends := make([]string, len(a.Publishers))
 	for i, source := range a.Publishers {
-		err := storage.View(ctx, filepath.Join(backupDir, storage.FileOf(source)), source, func(ctx context.Context, db storage.DBTX) (err error) {
+		err := sqlite.View(ctx, filepath.Join(backupDir, store.FileOf(source)), source, func(ctx context.Context, db sqlconn.DBTX) (err error) {
 			ends[i], err = eventlog.LastEventID(ctx, db)
 			return err
 		})
@@ -127,7 +129,7 @@ func (a *subscriberAheadOfBackup) countEventsAfterBackup(ctx context.Context, ba
 			return err
 		}
 	}
-	return storage.Peek(ctx, dataDir, module, func(ctx context.Context, db storage.DBTX) (err error) {
+	return sqlite.Peek(ctx, dataDir, module, func(ctx context.Context, db sqlconn.DBTX) (err error) {
 		a.Events, err = eventlog.HandledAfter(ctx, db, a.Subscriber, slices.Min(ends))
 		return err
 	})

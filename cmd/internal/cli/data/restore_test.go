@@ -24,6 +24,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
@@ -89,7 +90,7 @@ func TestRestoreToAnInstant(t *testing.T) {
 
 	require.Contains(t, r.run(exit.OK, "restore --at 1m"), "the backup has no change between then and")
 	require.Equal(t, []int{4, 4}, []int{r.rows("user"), r.rows("order")})
-	require.NoDirExists(t, storage.RestoreDir(r.dir))
+	require.NoDirExists(t, store.RestoreDir(r.dir))
 	record, err := archive.ReadModuleState(r.dir, "user")
 	require.NoError(t, err)
 	known, err := storage.RecordedStoreID(r.dir, "user")
@@ -225,13 +226,13 @@ func TestRestoreIsFinishedWithoutTheBackup(t *testing.T) {
 	r := newRestorer(t)
 	obstacle := filepath.Join(r.dir, "user.backup", "file")
 	require.NoError(t, os.MkdirAll(obstacle, 0o700))
-	require.NoError(t, os.MkdirAll(storage.RestoreDir(r.dir), 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(storage.RestoreDir(r.dir), "user.db.tmp"), []byte("left by kill -9"), 0o600))
+	require.NoError(t, os.MkdirAll(store.RestoreDir(r.dir), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(store.RestoreDir(r.dir), "user.db.tmp"), []byte("left by kill -9"), 0o600))
 	command := "restore --at 1m --from " + root.String()
 	require.Contains(t, r.run(exit.Corrupt, command), "repeat the command")
 	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: "other", DataDir: r.dir, Only: []string{"user"}, Placed: newRestoreMetadataWriter(r.dir, ""),
 		Fetch: func(context.Context, string) (backup.Manifest, error) { return backup.Manifest{}, nil }})
-	require.True(t, hasErrorType[*storage.UnfinishedRestoreError](err), "no other restore goes ahead: %v", err)
+	require.True(t, hasErrorType[*store.UnfinishedRestoreError](err), "no other restore goes ahead: %v", err)
 
 	require.NoError(t, errors.Join(os.RemoveAll(filepath.Dir(obstacle)), os.RemoveAll(root.String())))
 	require.Contains(t, r.run(exit.OK, command), "finished the interrupted restore")
@@ -259,7 +260,7 @@ func TestCtrlCLeavesNoCopy(t *testing.T) {
 			return err
 		})
 		require.ErrorIs(t, err, errInterrupted)
-		require.NoDirExists(t, storage.RestoreDir(dir))
+		require.NoDirExists(t, store.RestoreDir(dir))
 	}
 }
 

@@ -8,7 +8,9 @@ import (
 
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
 )
 
 // modulesWithSQLiteFiles returns the modules that have an SQLite file in the data dir. If the flag --only selects modules, it returns
@@ -20,7 +22,7 @@ func modulesWithSQLiteFiles(ctx context.Context, dir string, only []string, comm
 	}
 	var stored []string
 	for _, e := range entries {
-		if module, ok := strings.CutSuffix(e.Name(), storage.FileOf("")); ok && storage.IsModule(module) && !isStrayDatabaseCopy(ctx, dir, module) {
+		if module, ok := strings.CutSuffix(e.Name(), store.FileOf("")); ok && store.IsModule(module) && !isStrayDatabaseCopy(ctx, dir, module) {
 			stored = append(stored, module)
 		}
 	}
@@ -47,8 +49,8 @@ func isStrayDatabaseCopy(ctx context.Context, dir, name string) bool {
 	if !strings.Contains(name, "-") {
 		return false
 	}
-	err := storage.Peek(ctx, dir, name, func(context.Context, storage.DBTX) error { return nil })
-	return hasErrorType[*storage.ForeignError](err)
+	err := sqlite.Peek(ctx, dir, name, func(context.Context, sqlconn.DBTX) error { return nil })
+	return hasErrorType[*store.ForeignError](err)
 }
 
 // checkModulesNotMoved returns an error if any of the modules has moved to another node, so that its data is no longer in dir.

@@ -16,7 +16,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
 	"holon/transport/runtime/peers/trust"
 )
 
@@ -143,8 +143,8 @@ func readCAWithPrivateKey(dataDir string) (*trust.Authority, error) {
 // chownCAFilesToDataDirOwner makes the data dir's owner the owner of the certificate authority's files. It acts only if the command runs as
 // root. A node that runs as an ordinary user could not read files that root has written.
 func chownCAFilesToDataDirOwner(dir string) error {
-	owner, err := storage.FileOwnerOf(dir)
-	if err != nil || owner == (storage.FileOwner{}) {
+	owner, err := disk.FileOwnerOf(dir)
+	if err != nil || owner == (disk.FileOwner{}) {
 		return err
 	}
 	root, err := os.OpenRoot(dir) // keeps symbolic links from leading outside the data dir

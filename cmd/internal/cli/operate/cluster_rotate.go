@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
 	"holon/transport/runtime/formats"
 	"holon/transport/runtime/peers/trust"
 	"holon/transport/runtime/wake"
@@ -145,7 +145,7 @@ func replaceCertificateAuthority(ctx context.Context, dir string, ttl time.Durat
 		err = formats.Replace(credentials.AuthorityPath(dir), text)
 	}
 	if err == nil {
-		err = storage.SyncDir(filepath.Join(dir, datadir.AuthorityDir))
+		err = disk.SyncDir(filepath.Join(dir, datadir.AuthorityDir))
 	}
 	if err != nil {
 		return nil, until, fmt.Errorf("cannot write the authority: %w", err)
@@ -157,12 +157,12 @@ func replaceCertificateAuthority(ctx context.Context, dir string, ttl time.Durat
 }
 
 // lockCertificateAuthority takes the file lock that protects the data dir's certificate authority. It waits up to authorityLockTimeout.
-func lockCertificateAuthority(ctx context.Context, dir string) (*storage.Lock, error) {
+func lockCertificateAuthority(ctx context.Context, dir string) (*disk.Lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, authorityLockTimeout)
 	defer cancel()
 	for {
-		lock, err := storage.Acquire(filepath.Join(dir, datadir.AuthorityDir, "lock"), storage.ThisProcess(""))
-		if _, locked := errors.AsType[*storage.LockedError](err); !locked {
+		lock, err := disk.Acquire(filepath.Join(dir, datadir.AuthorityDir, "lock"), disk.ThisProcess(""))
+		if _, locked := errors.AsType[*disk.LockedError](err); !locked {
 			return lock, err
 		}
 		if wake.Sleep(ctx, 20*time.Millisecond) != nil {

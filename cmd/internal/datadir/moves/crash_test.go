@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -35,7 +35,7 @@ func TestCrashDuringHandOver(t *testing.T) {
 	t.Parallel()
 	a, move := newSourceJournal(t)
 	require.NoError(t, os.WriteFile(a.dir.databasePath("order")+"-wal", nil, 0o600))
-	require.NoError(t, os.Remove(a.dir.path+"/"+storage.RecordFileOf("order")), "as after a full disk")
+	require.NoError(t, os.Remove(a.dir.path+"/"+store.RecordFileOf("order")), "as after a full disk")
 	afterEachCrash(t, a, func() {
 		require.NoError(t, a.HandOver(move))
 		require.NoError(t, a.MarkMoveConfirmed(move.ID))
@@ -65,7 +65,7 @@ func TestEarlierReleaseCannotOpenAHandedOverStore(t *testing.T) {
 	for _, crashed := range crashStates(t, a, func() { require.NoError(t, a.HandOver(move)) }) {
 		_, _, err := openStore(t, crashed.dir.path, false)
 		if _, given := ownRecords(t, crashed).FindMoveOut("order"); given {
-			require.ErrorAs(t, err, new(*storage.LostStoreError))
+			require.ErrorAs(t, err, new(*store.LostStoreError))
 		} else {
 			require.NoError(t, err)
 		}

@@ -11,6 +11,9 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 	"holon/transport/runtime/formats"
 )
@@ -35,15 +38,15 @@ type dataDir struct {
 
 // databasePath returns the path at which a module opens its SQLite file.
 func (d dataDir) databasePath(module string) string {
-	return filepath.Join(d.path, storage.FileOf(module))
+	return filepath.Join(d.path, store.FileOf(module))
 }
 
 func (d dataDir) incomingCopyPath(module string) string {
-	return filepath.Join(d.path, incomingDir, storage.FileOf(module))
+	return filepath.Join(d.path, incomingDir, store.FileOf(module))
 }
 
 func (d dataDir) leftBehindCopyPath(module string) string {
-	return filepath.Join(d.path, MovedDir, storage.FileOf(module))
+	return filepath.Join(d.path, MovedDir, store.FileOf(module))
 }
 
 func (d dataDir) nodeDirPath(node string) string { return filepath.Join(d.path, admin.NodesDir, node) }
@@ -113,9 +116,9 @@ func (d dataDir) mkdir(path string) error {
 	if exists(path) {
 		return nil
 	}
-	owner, err := storage.FileOwnerOf(d.path)
+	owner, err := disk.FileOwnerOf(d.path)
 	if err == nil {
-		err = storage.MkdirAllSynced(path)
+		err = disk.MkdirAllSynced(path)
 	}
 	if err == nil {
 		err = owner.GiveDir(path)
@@ -125,7 +128,7 @@ func (d dataDir) mkdir(path string) error {
 
 // create creates an empty file, and replaces any existing one. It does not follow a symbolic link.
 func (d dataDir) create(path string) (*os.File, error) {
-	owner, err := storage.FileOwnerOf(d.path)
+	owner, err := disk.FileOwnerOf(d.path)
 	if err == nil {
 		err = d.remove(path)
 	}
@@ -165,9 +168,9 @@ func (d dataDir) rename(from, to string) error {
 	if err := d.runTestHookOnSuccess(os.Rename(from, to)); err != nil {
 		return err
 	}
-	err := storage.SyncDir(filepath.Dir(to))
+	err := disk.SyncDir(filepath.Dir(to))
 	if filepath.Dir(from) != filepath.Dir(to) {
-		err = errors.Join(err, storage.SyncDir(filepath.Dir(from)))
+		err = errors.Join(err, disk.SyncDir(filepath.Dir(from)))
 	}
 	if err != nil {
 		return fmt.Errorf("%s is %w: %w", to, errRenameNotSynced, err)
@@ -274,7 +277,7 @@ func (d dataDir) makeRoomForLeftBehindCopy(module, storeID string) error {
 	if err != nil {
 		return err
 	}
-	return d.moveStore(moved, filepath.Join(d.path, replacedDir, storage.FileOf(module)))
+	return d.moveStore(moved, filepath.Join(d.path, replacedDir, store.FileOf(module)))
 }
 
 // leftBehindCopyHasOtherID reports whether the folder MovedDir holds a database of the module whose ID differs from storeID. An ID that
@@ -283,7 +286,7 @@ func (d dataDir) leftBehindCopyHasOtherID(module, storeID string) bool {
 	if !exists(d.leftBehindCopyPath(module)) {
 		return false
 	}
-	copyID, err := storage.StoreIDOf(context.Background(), d.leftBehindCopyPath(module), module)
+	copyID, err := sqlite.StoreIDOf(context.Background(), d.leftBehindCopyPath(module), module)
 	return err != nil || copyID != storeID
 }
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 )
@@ -110,8 +112,8 @@ func (j *Journal) assignNewStoreID(ctx context.Context, all Records, module stri
 	if err != nil {
 		return "", "", err
 	}
-	err = storage.Edit(ctx, s.Path, module, func(ctx context.Context, tx storage.DBTX) (err error) {
-		if storeID, err = storage.AssignNewID(ctx, s.Path, module, tx); err == nil {
+	err = sqlite.Edit(ctx, s.Path, module, func(ctx context.Context, tx sqlconn.DBTX) (err error) {
+		if storeID, err = sqlite.AssignNewID(ctx, s.Path, module, tx); err == nil {
 			_, err = eventlog.PrepareRestoredLog(ctx, tx, time.Now())
 		}
 		return err

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 	"holon/transport/runtime/formats"
 )
@@ -165,7 +167,7 @@ func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *
 		case r.State == StateCopyComplete && hasFile: // a restore or --new-store has put another store here
 			var replacedDir string
 			if replacedDir, err = storage.MakeReplacedDir(d.path); err == nil {
-				to := filepath.Join(d.path, replacedDir, storage.FileOf(r.Module))
+				to := filepath.Join(d.path, replacedDir, store.FileOf(r.Module))
 				err = d.rename(d.incomingCopyPath(r.Module), to)
 				log.Warn("the data dir has other data of a module that was moving here, so its copy was set aside", "module", r.Module, "copy", to)
 			}
@@ -182,12 +184,12 @@ func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *
 func (j *Journal) removePartialCopies() error {
 	entries, _ := os.ReadDir(filepath.Join(j.dir.path, incomingDir)) // a missing folder means that there are no copies
 	for _, e := range entries {
-		module, ok := strings.CutSuffix(e.Name(), storage.FileOf(""))
-		if !ok || !storage.IsModule(module) {
+		module, ok := strings.CutSuffix(e.Name(), store.FileOf(""))
+		if !ok || !store.IsModule(module) {
 			continue
 		}
 		lock, err := j.lockIncomingCopy(module)
-		if _, arriving := errors.AsType[*storage.LockedError](err); arriving {
+		if _, arriving := errors.AsType[*disk.LockedError](err); arriving {
 			continue // another node of this data dir is receiving that copy
 		}
 		if err == nil {
@@ -248,10 +250,10 @@ func (j *Journal) withLock(step func(stored Records) error) (err error) {
 }
 
 // acquireLock takes a file lock. If the lock is held, it retries until the timeout.
-func (j *Journal) acquireLock(path string, timeout time.Duration) (*storage.Lock, error) {
+func (j *Journal) acquireLock(path string, timeout time.Duration) (*disk.Lock, error) {
 	for deadline := time.Now().Add(timeout); ; <-time.After(2 * time.Millisecond) {
-		lock, err := storage.Acquire(path, storage.ThisProcess(j.self.Name))
-		if _, locked := errors.AsType[*storage.LockedError](err); !locked || time.Now().After(deadline) {
+		lock, err := disk.Acquire(path, disk.ThisProcess(j.self.Name))
+		if _, locked := errors.AsType[*disk.LockedError](err); !locked || time.Now().After(deadline) {
 			return lock, err
 		}
 	}

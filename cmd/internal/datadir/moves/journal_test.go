@@ -11,7 +11,8 @@ import (
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/backup"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/store"
 	"holon/transport/runtime/formats"
 )
 
@@ -144,7 +145,7 @@ func TestRecordsAreOverridden(t *testing.T) {
 		require.NoError(t, err)
 		require.ErrorContains(t, a.TakeOver(reverseMove(move).ID), "has data of order already")
 		require.Equal(t, Placement{Modules: programModules}, startNode(t, a))
-		aside, err := filepath.Glob(filepath.Join(a.dir.path, storage.ReplacedPrefix+"*", "order.db"))
+		aside, err := filepath.Glob(filepath.Join(a.dir.path, store.ReplacedPrefix+"*", "order.db"))
 		require.NoError(t, err)
 		require.Len(t, aside, 1, "the whole copy is not thrown away")
 		require.FileExists(t, a.dir.leftBehindCopyPath("order"))
@@ -202,7 +203,7 @@ func TestRefusals(t *testing.T) {
 	require.NoError(t, err)
 	twin := journalOfOtherNode(b, "twin", "host-b")
 	_, err = twin.CreateIncomingFile("order")
-	require.ErrorAs(t, err, new(*storage.LockedError))
+	require.ErrorAs(t, err, new(*disk.LockedError))
 	startNode(t, twin)
 	require.FileExists(t, in.Name(), "a node that starts leaves the copy of another alone")
 	_, err = in.WriteString("not a database, but long enough to be taken for one")
@@ -213,9 +214,9 @@ func TestRefusals(t *testing.T) {
 	require.ErrorIs(t, b.ForceTakeOver(t.Context(), Record{ID: "f", Module: "order", Kind: KindCopy}), errCopyUnusable)
 	require.Len(t, startNode(t, b).Unfinished, 1, "it is as it was")
 
-	lock, err := storage.Acquire(storage.LockFile(a.dir.path, "order"), storage.ThisProcess("c"))
+	lock, err := disk.Acquire(store.LockFile(a.dir.path, "order"), disk.ThisProcess("c"))
 	require.NoError(t, err)
-	require.ErrorAs(t, a.HandOver(move), new(*storage.LockedError))
+	require.ErrorAs(t, a.HandOver(move), new(*disk.LockedError))
 	require.NoError(t, lock.Release())
 	move.StoreID = "another"
 	require.ErrorContains(t, a.HandOver(move), "and not another")
@@ -236,7 +237,7 @@ func TestRestore(t *testing.T) {
 	require.NoError(t, Restore(a2.dir.path, "test", saved(a), []string{"user"}))
 	require.Equal(t, []string{"user"}, startNode(t, a2).Modules)
 	_, _, err := openStore(t, a2.dir.path, false)
-	require.ErrorAs(t, err, new(*storage.LostStoreError), "an earlier release makes no empty store")
+	require.ErrorAs(t, err, new(*store.LostStoreError), "an earlier release makes no empty store")
 
 	b2 := Open(t.TempDir(), Node{Name: "b2", Host: "new"}, "test")
 	require.NoError(t, Restore(b2.dir.path, "test", saved(b), nil))

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 )
 
 // TestTheCopyOfAReplacedStoreStays forces the module onto node a from an old copy. Node b must keep its newer copy.
@@ -26,7 +26,7 @@ func TestTheCopyOfAReplacedStoreStays(t *testing.T) {
 	require.FileExists(t, b.dir.leftBehindCopyPath("order"))
 
 	runMove(t, b, a, reverseMove(move))
-	aside, err := filepath.Glob(filepath.Join(b.dir.path, storage.ReplacedPrefix+"*", "order.db"))
+	aside, err := filepath.Glob(filepath.Join(b.dir.path, store.ReplacedPrefix+"*", "order.db"))
 	require.NoError(t, err)
 	require.Len(t, aside, 1)
 	kept, err := os.ReadFile(aside[0])

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 )
 
 // Kind is the way in which a module's data gets to the target node.
@@ -197,7 +197,7 @@ func (rs Records) findCompleteCopy(module string) (Record, bool) {
 func (rs Records) validate() error {
 	for _, r := range rs {
 		switch {
-		case !storage.IsModule(r.Module):
+		case !store.IsModule(r.Module):
 			return fmt.Errorf("%q is not a module's name", r.Module)
 		case r.ID == "" || !filepath.IsLocal(r.Node.Name):
 			return fmt.Errorf("a move of %s has no ID or no node", r.Module)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
@@ -31,7 +33,7 @@ func (j *Journal) HandOver(move Record) error {
 		if move.Kind != KindCopy {
 			return markUncertainIfNotSynced(j.writeRecords(all.withMoveOutcome(move, StateHandedOver)))
 		}
-		lock, err := j.acquireLock(storage.LockFile(j.dir.path, move.Module), 0)
+		lock, err := j.acquireLock(store.LockFile(j.dir.path, move.Module), 0)
 		if err != nil {
 			return err
 		}
@@ -108,7 +110,7 @@ type IncomingFile struct {
 	*os.File
 	journal *Journal
 	module  string
-	lock    *storage.Lock
+	lock    *disk.Lock
 }
 
 // CheckCanReceive returns an *exit.Error if the data dir already has data of the module. A complete copy from an unfinished move
@@ -141,9 +143,9 @@ func (j *Journal) checkNoDatabaseFiles(module string) error {
 }
 
 // CreateIncomingFile creates the empty file that receives the database of an arriving module. It fails if CheckCanReceive fails. It
-// returns a *storage.LockedError while another copy of the module is being received.
+// returns a *disk.LockedError while another copy of the module is being received.
 func (j *Journal) CreateIncomingFile(module string) (*IncomingFile, error) {
-	if !storage.IsModule(module) {
+	if !store.IsModule(module) {
 		return nil, fmt.Errorf("%q is not a module's name", module)
 	}
 	lock, err := j.lockIncomingCopy(module)
@@ -163,7 +165,7 @@ func (j *Journal) CreateIncomingFile(module string) (*IncomingFile, error) {
 		in.File, err = j.dir.create(j.dir.incomingCopyPath(module))
 	}
 	if err == nil {
-		err = storage.SyncDir(filepath.Dir(in.Name()))
+		err = disk.SyncDir(filepath.Dir(in.Name()))
 	}
 	if err != nil {
 		return nil, errors.Join(err, lock.Release())
@@ -171,12 +173,12 @@ func (j *Journal) CreateIncomingFile(module string) (*IncomingFile, error) {
 	return in, nil
 }
 
-func (j *Journal) lockIncomingCopy(module string) (*storage.Lock, error) {
+func (j *Journal) lockIncomingCopy(module string) (*disk.Lock, error) {
 	dir := filepath.Dir(j.dir.incomingCopyPath(module))
 	if err := j.dir.mkdir(dir); err != nil {
 		return nil, err
 	}
-	return j.acquireLock(storage.LockFile(dir, module), 0)
+	return j.acquireLock(store.LockFile(dir, module), 0)
 }
 
 // Close closes the file, and deletes it unless the copy was recorded as complete. A second call does nothing.
@@ -241,7 +243,7 @@ func (j *Journal) TakeOver(moveID string) error {
 // installDatabaseFile renames a file so that it becomes the module's database. It saves the database's ID first. After a crash between
 // the two steps, that ID keeps any release from creating an empty database.
 func (j *Journal) installDatabaseFile(module, from string, recordStoreID func() error) error {
-	lock, err := j.acquireLock(storage.LockFile(j.dir.path, module), 0)
+	lock, err := j.acquireLock(store.LockFile(j.dir.path, module), 0)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/settings"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
 	"holon/transport/runtime/peers/trust"
 )
 
@@ -52,7 +52,7 @@ func ChooseAndLockNodeDir(s *settings.Settings, prefix, name string) (*datadir.N
 	if name == "" {
 		for _, previousName := range previousNodeNames(s, runsAllModules) {
 			f, err := datadir.LockNamedNodeDir(s.Config.Data.Dir, previousName)
-			if _, locked := errors.AsType[*storage.LockedError](err); !locked {
+			if _, locked := errors.AsType[*disk.LockedError](err); !locked {
 				return f, err
 			}
 		}

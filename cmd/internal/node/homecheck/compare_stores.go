@@ -9,6 +9,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/db/pg"
 	"holon/modules/storage"
 	"holon/transport/runtime/wake"
 )
@@ -27,7 +28,7 @@ func (c *StoreClaimer) checkSameDatabase(ctx context.Context, d *storage.DB) err
 	// joined may not reach its peers yet.
 	for deadline := time.Now().Add(otherProgramTimeout); ; {
 		err := c.compareStoreWithPeers(ctx, d)
-		if _, otherProgram := errors.AsType[*storage.OtherProgramError](err); !otherProgram || time.Now().After(deadline) {
+		if _, otherProgram := errors.AsType[*pg.OtherProgramError](err); !otherProgram || time.Now().After(deadline) {
 			return err
 		}
 		if err := wake.Sleep(ctx, otherProgramTimeout/30); err != nil {

@@ -14,8 +14,10 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
@@ -49,7 +51,7 @@ func ExplainModuleTakeover(ctx context.Context, fault error, lost []*cluster.Tak
 // describeModuleTakeover explains that another node has taken over one of this node's modules. It also exports the module's events that the
 // other node may lack.
 func describeModuleTakeover(ctx context.Context, taken *cluster.TakenError, dataDir string) string {
-	lost, winner, file := taken.Lost, taken.Winner, filepath.Join(dataDir, storage.FileOf(taken.Module))
+	lost, winner, file := taken.Lost, taken.Winner, filepath.Join(dataDir, store.FileOf(taken.Module))
 	text := fmt.Sprintf("node %s at %s now runs module %s, in place of this node.\n", winner.Node, winner.Addr, taken.Module)
 	var since time.Time // zero exports all events, because the age of a restored backup is unknown
 	if winner.Epoch > lost.Epoch && (lost.Epoch == 0 || winner.Settled.After(lost.Settled)) {
@@ -77,7 +79,7 @@ func describeModuleTakeover(ctx context.Context, taken *cluster.TakenError, data
 func exportEvents(ctx context.Context, dataDir, module string, since time.Time) (count int, path string, err error) {
 	var buf bytes.Buffer
 	encode := json.NewEncoder(&buf)
-	err = storage.View(ctx, filepath.Join(dataDir, storage.FileOf(module)), module, func(ctx context.Context, db storage.DBTX) error {
+	err = sqlite.View(ctx, filepath.Join(dataDir, store.FileOf(module)), module, func(ctx context.Context, db sqlconn.DBTX) error {
 		return eventlog.ForEachEventSince(ctx, db, since, func(e model.Event) error {
 			count++
 			key, tenant := tenancy.Split(e.Key)

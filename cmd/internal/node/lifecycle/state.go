@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/settings"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/storage"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/wake"
 )
@@ -124,7 +124,7 @@ func (s *State) announceLockouts(faults map[string]error) {
 		return
 	}
 	for _, m := range s.Cluster.View().Self.Modules {
-		_, isLockedOut := errors.AsType[*storage.NewerStoreError](faults[m.Name])
+		_, isLockedOut := errors.AsType[*migrate.NewerStoreError](faults[m.Name])
 		switch {
 		case isLockedOut && m.State == cluster.Ready:
 			s.announceHealth(m.Name, faults[m.Name])

@@ -10,7 +10,7 @@ import (
 
 	"holon/cluster"
 	"holon/cluster/runtime/clustertest"
-	"holon/modules/storage"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/transport/runtime/http/adapter"
 )
 
@@ -27,7 +27,7 @@ func TestLockedOutModuleIsAnnouncedAsFailing(t *testing.T) {
 			m, _ := node.View().Self.Module("work")
 			return m.State
 		}
-		lockedOut := fmt.Errorf("renew the lease: %w", new(storage.NewerStoreError))
+		lockedOut := fmt.Errorf("renew the lease: %w", new(migrate.NewerStoreError))
 		s.AnnounceModule("work", true)
 		require.Equal(t, cluster.Ready, stateAfter(errors.New("the server is down")))
 		require.Equal(t, cluster.Failing, stateAfter(lockedOut))

@@ -24,7 +24,7 @@
 //     the checks. A failure changes nothing.
 //  2. begin, copying, receiving, copied: The source sends changed pages, 1 MiB at a time, until the rest would take about 100 ms. The
 //     target writes them to incoming/, and syncs every 4 MiB. After a failure the target removes the partial copy.
-//  3. hold, held: The source adds a mark to the store (storage.Tenure), makes new calls wait, lets running calls finish, stops the module
+//  3. hold, held: The source adds a mark to the store (store.Tenure), makes new calls wait, lets running calls finish, stops the module
 //     and closes its store. After a failure the source is still the home.
 //  4. last, whole, sent: The target writes the last pages, syncs, and records that its copy is complete. If the target does not respond
 //     within 1.5 s, the source starts the module again. After a failure the source is still the home, and the target polls it.
@@ -37,7 +37,7 @@
 //  8. confirmed, done: The source records the target's confirmation, and tells all nodes that it no longer has the module. After a failure
 //     the source requests the confirmation again.
 //
-// During the copy, a storage.Follower records only the numbers of changed pages, in a bitmap. So memory does not grow with the writes or
+// During the copy, a sqlite.Follower records only the numbers of changed pages, in a bitmap. So memory does not grow with the writes or
 // with the duration of the copy, and a page that changes often is sent once in each pass.
 //
 // Three cases differ:

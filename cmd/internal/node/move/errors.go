@@ -5,7 +5,7 @@ import (
 	"syscall"
 
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 	"holon/transport/status"
 )
 
@@ -28,7 +28,7 @@ func toStatusError(node string, err error) error {
 	if errors.Is(err, errDiskTooFull) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return status.New(status.StorageFull, "", "on node %s, %v", node, err).With(status.DetailHint, "free some space there, and move again")
 	}
-	if errors.Is(err, storage.ErrCorrupt) {
+	if errors.Is(err, store.ErrCorrupt) {
 		return moveRefusedError("restore a backup: holon restore", "on node %s: %v", node, err)
 	}
 	return moveRefusedError("check the log of node "+node, "on node %s: %v", node, err)

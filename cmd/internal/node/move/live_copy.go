@@ -10,7 +10,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/terminal"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlite"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
 )
@@ -31,7 +31,7 @@ type runningModuleCopier struct {
 	*outgoingMove
 	sender *pageSender
 	// follower reports the pages that have changed. It is nil if both nodes share the data dir, because nothing is copied then.
-	follower *storage.Follower
+	follower *sqlite.Follower
 	// sentBytes and sendDuration are totals over all batches so far. Together they give the speed of the copy.
 	sentBytes    int64
 	sendDuration time.Duration

@@ -11,6 +11,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/lifecycle"
 	"holon/cmd/internal/settings"
+	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -99,10 +100,10 @@ func (l *LocalModules) PauseAndStop(ctx context.Context, module string) (time.Ti
 		db := l.Host.Store(module)
 		// Write a new version ID into the database, so that the cluster can tell the moved file from older copies.
 		//
-		// When the disk is nearly full, the store accepts only writes that are marked with storage.Freeing. This tiny write frees no
+		// When the disk is nearly full, the store accepts only writes that are marked with write.MarkFreeing. This tiny write frees no
 		// space, but is marked too. Otherwise a module could not move off a full disk.
 		err := l.Cluster.PrepareHandOver(ctx, module, func(ctx context.Context, h cluster.Home) error {
-			return db.RecordHome(storage.Freeing(ctx), h.Settled, h.Mark)
+			return db.RecordHome(write.MarkFreeing(ctx), h.Settled, h.Mark)
 		})
 		if err != nil {
 			return time.Time{}, err

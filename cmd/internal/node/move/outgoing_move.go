@@ -9,7 +9,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir/moves"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
 )
@@ -162,7 +162,7 @@ func (out *outgoingMove) awaitConfirmation() {
 	r, startedAt := out.record, time.Now()
 	if r.Kind == moves.KindCopy {
 		out.progress.update(func(m *admin.Move) {
-			m.KeptFile = filepath.Join(out.params.Node.DataDir, moves.MovedDir, storage.FileOf(r.Module))
+			m.KeptFile = filepath.Join(out.params.Node.DataDir, moves.MovedDir, store.FileOf(r.Module))
 		})
 	}
 	// Notify the target node at least once, even if this node is stopping. Calls to the module are waiting until the target starts it.

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/terminal"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
 	"holon/transport/status"
 )
 
@@ -205,7 +205,7 @@ func validatePages(m admin.MoveMessage) error {
 
 // usableDiskBytes returns how many bytes can be written to the disk of dir before only minFree bytes remain.
 func usableDiskBytes(dir string, minFree int64) (int64, error) {
-	free, err := storage.Free(dir)
+	free, err := disk.Free(dir)
 	return max(free-minFree, 0), err
 }
 

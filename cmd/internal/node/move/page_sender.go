@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
 	"holon/modules/storage"
 	"holon/transport/runtime/wake"
 )
@@ -33,8 +35,8 @@ func (s *pageSender) addPage(number uint32, page []byte) {
 }
 
 // readChanges fills the next message with changed pages. It returns last = true if the store is closed and no further pages remain.
-func (s *pageSender) readChanges(ctx context.Context, f *storage.Follower) (last bool, err error) {
-	err = storage.ReadChanges(ctx, []*storage.Follower{f}, batchBytes, func(all []storage.Changes) error {
+func (s *pageSender) readChanges(ctx context.Context, f *sqlite.Follower) (last bool, err error) {
+	err = sqlite.ReadChanges(ctx, []*sqlite.Follower{f}, batchBytes, func(all []sqlite.Changes) error {
 		c := all[0]
 		s.next.PageSize, s.next.PageCount, last = c.PageSize, c.Pages, c.Closed != ""
 		return c.Each(func(number uint32, page []byte) error { s.addPage(number, page); return nil })
@@ -95,8 +97,8 @@ func (s *pageSender) recordAckAndResetMessage() {
 
 // sendStoppedModuleFile sends all pages of a stopped module's SQLite file. It holds the module's file lock meanwhile.
 func (s *pageSender) sendStoppedModuleFile(ctx context.Context, dataDir string) error {
-	return storage.CutStopped(ctx, dataDir, []string{s.next.Module}, func(_ []*storage.DB, cut *storage.Cut) error {
-		return cut.Snapshots[0].Read(ctx, func(ctx context.Context, db storage.DBTX) error {
+	return storage.CutStopped(ctx, dataDir, []string{s.next.Module}, func(_ []*storage.DB, cut *sqlite.Cut) error {
+		return cut.Snapshots[0].Read(ctx, func(ctx context.Context, db sqlconn.DBTX) error {
 			m := &s.next
 			if err := db.QueryRowContext(ctx, "SELECT page_size, page_count FROM pragma_page_size, pragma_page_count").Scan(&m.PageSize, &m.PageCount); err != nil {
 				return err

@@ -10,6 +10,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
 	"holon/modules/storage"
 )
 
@@ -43,7 +45,7 @@ func describeModule(p *Params, module string) (offer admin.MoveOffer, err error)
 
 // addSQLiteSizeAndID adds the size and the unique ID of a module's SQLite database to the module's description.
 func addSQLiteSizeAndID(ctx context.Context, p *Params, offer *admin.MoveOffer) error {
-	err := storage.Peek(ctx, p.Node.DataDir, offer.Module, func(ctx context.Context, db storage.DBTX) error {
+	err := sqlite.Peek(ctx, p.Node.DataDir, offer.Module, func(ctx context.Context, db sqlconn.DBTX) error {
 		return db.QueryRowContext(ctx, "SELECT page_size * page_count FROM pragma_page_size, pragma_page_count").Scan(&offer.Bytes)
 	})
 	if err == nil {

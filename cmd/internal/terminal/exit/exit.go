@@ -8,8 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/configs/runtime/loader"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/store"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/modules/runtime/kernel"
-	"holon/modules/storage"
 	"holon/transport/runtime/formats"
 )
 
@@ -57,12 +59,12 @@ func MessageAndCode(err error) (string, int) {
 		return err.Error(), Config // a loader.Error already has its position and next step
 	}
 	code, next := Failed, ""
-	locked, isLocked := errors.AsType[*storage.LockedError](err)
+	locked, isLocked := errors.AsType[*disk.LockedError](err)
 	exitErr, isExitErr := errors.AsType[*Error](err)
-	_, isForeign := errors.AsType[*storage.ForeignError](err)
+	_, isForeign := errors.AsType[*store.ForeignError](err)
 	_, isNewer := errors.AsType[*formats.NewerError](err)
 	_, isOwnPort := errors.AsType[*kernel.OwnPortError](err)
-	_, isNewerStore := errors.AsType[*storage.NewerStoreError](err)
+	_, isNewerStore := errors.AsType[*migrate.NewerStoreError](err)
 	refused, isRefused := errors.AsType[refusedRelease](err)
 	switch {
 	case isExitErr:
@@ -73,7 +75,7 @@ func MessageAndCode(err error) (string, int) {
 		code = Config
 	case isNewer, isNewerStore:
 		code, next = Corrupt, "use that release or a later one"
-	case errors.Is(err, storage.ErrCorrupt):
+	case errors.Is(err, store.ErrCorrupt):
 		code, next = Corrupt, "set the damaged file aside unchanged, and put a good copy in its place"
 	case isForeign:
 		code, next = Corrupt, "put the module's own file there, or use another data dir: --data-dir ./holon-data-2"

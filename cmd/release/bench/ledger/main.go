@@ -14,6 +14,7 @@ import (
 	"holon/cmd"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -44,13 +45,13 @@ func main() {
 
 // ledger keeps the balance of each account.
 type ledger struct {
-	store       *storage.Queries[storage.DBTX]
+	store       *storage.Queries[sqlconn.DBTX]
 	handlerRuns prometheus.Counter
 }
 
 func newLedger(db *storage.DB, metrics prometheus.Registerer) (*ledger, error) {
 	l := &ledger{
-		store:       storage.Bind(db, func(_ context.Context, sql storage.DBTX) (storage.DBTX, error) { return sql, nil }),
+		store:       storage.Bind(db, func(_ context.Context, sql sqlconn.DBTX) (sqlconn.DBTX, error) { return sql, nil }),
 		handlerRuns: prometheus.NewCounter(prometheus.CounterOpts{Name: "ledger_handler_runs_total", Help: "Runs of the handler, also those that were rolled back."}),
 	}
 	return l, metrics.Register(l.handlerRuns)
@@ -79,7 +80,7 @@ func newHandler(l *ledger, outbox *events.Outbox) http.Handler {
 			web.WriteProblem(w, r, status.New(status.Invalid, "", "send a JSON list of payments"))
 			return
 		}
-		err := l.store.Write(r.Context(), func(ctx context.Context, _ storage.DBTX) error {
+		err := l.store.Write(r.Context(), func(ctx context.Context, _ sqlconn.DBTX) error {
 			for _, p := range payments {
 				if err := outbox.Publish(ctx, paidTopic.Fact(p)); err != nil {
 					return err

@@ -14,6 +14,7 @@ import (
 	"holon/cmd"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -113,12 +114,12 @@ type recorder struct {
 
 // recorderQueries prepares the handler's statement, as generated queries do. A slow handler would lower the benchmarks' baseline.
 type recorderQueries struct {
-	storage.DBTX
+	sqlconn.DBTX
 	insertEffect *sql.Stmt
 }
 
 func newRecorder(db *storage.DB, outbox *events.Outbox) *recorder {
-	return &recorder{outbox: outbox, store: storage.Bind(db, func(ctx context.Context, db storage.DBTX) (recorderQueries, error) {
+	return &recorder{outbox: outbox, store: storage.Bind(db, func(ctx context.Context, db sqlconn.DBTX) (recorderQueries, error) {
 		record, err := db.PrepareContext(ctx, "INSERT INTO effects VALUES ($1, (SELECT coalesce(max(place), 0) + 1 FROM effects WHERE key = $1), $2)")
 		return recorderQueries{db, record}, err
 	})}

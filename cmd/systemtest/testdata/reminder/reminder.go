@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holon/modules"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
@@ -50,11 +51,11 @@ func WithCron(cron string) modules.Module {
 			return []schedule.Schedule{{Name: Sweep, Cron: cron, Run: n.sweep}}
 		}),
 		func(db *storage.DB) notes {
-			return notes{storage.Bind(db, func(_ context.Context, tx storage.DBTX) (storage.DBTX, error) { return tx, nil })}
+			return notes{storage.Bind(db, func(_ context.Context, tx sqlconn.DBTX) (sqlconn.DBTX, error) { return tx, nil })}
 		})
 }
 
-type notes struct{ *storage.Queries[storage.DBTX] }
+type notes struct{ *storage.Queries[sqlconn.DBTX] }
 
 func (n notes) due(ctx context.Context, r Reminder) error {
 	tx, err := n.Within(ctx)
@@ -65,7 +66,7 @@ func (n notes) due(ctx context.Context, r Reminder) error {
 }
 
 func (n notes) sweep(ctx context.Context) error {
-	return n.Write(ctx, func(ctx context.Context, _ storage.DBTX) error { return n.due(ctx, Reminder{Text: Sweep}) })
+	return n.Write(ctx, func(ctx context.Context, _ sqlconn.DBTX) error { return n.due(ctx, Reminder{Text: Sweep}) })
 }
 
 func newHandler(n notes, outbox *events.Outbox) http.Handler {
@@ -74,7 +75,7 @@ func newHandler(n notes, outbox *events.Outbox) http.Handler {
 		var set Reminder
 		err := json.NewDecoder(r.Body).Decode(&set)
 		if err == nil {
-			err = n.Write(r.Context(), func(ctx context.Context, _ storage.DBTX) error { return outbox.PublishAt(ctx, set.At, IsDue.Fact(set)) })
+			err = n.Write(r.Context(), func(ctx context.Context, _ sqlconn.DBTX) error { return outbox.PublishAt(ctx, set.At, IsDue.Fact(set)) })
 		}
 		if err != nil {
 			web.WriteProblem(w, r, err)
@@ -82,7 +83,7 @@ func newHandler(n notes, outbox *events.Outbox) http.Handler {
 	})
 	mux.HandleFunc("GET /", func(w http.ResponseWriter, r *http.Request) {
 		var texts []byte
-		err := n.Read(r.Context(), func(ctx context.Context, tx storage.DBTX) error {
+		err := n.Read(r.Context(), func(ctx context.Context, tx sqlconn.DBTX) error {
 			return tx.QueryRowContext(ctx, "SELECT string_agg(note, ' ') FROM notes").Scan(&texts)
 		})
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -20,7 +20,7 @@ func BenchmarkCopy(b *testing.B) {
 	for b.Loop() {
 		dir, server := b.TempDir(), database(b)
 		m := open(b, dir, nil)
-		m.write(b, func(ctx context.Context, db storage.DBTX) error {
+		m.write(b, func(ctx context.Context, db sqlconn.DBTX) error {
 			for _, insert := range []string{
 				`INSERT INTO orders SELECT printf('01a206c4-8b3c-70b2-9f2f-%012d', i), i % 2, randomblob(60), i / 3.0, i FROM n`,
 				`INSERT INTO lines SELECT printf('01a206c4-8b3c-70b2-9f2f-%012d', i), 1, 'book-' || i FROM n`,

@@ -10,8 +10,12 @@ import (
 	"path/filepath"
 
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/pg/presence"
 	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
@@ -66,12 +70,12 @@ const (
 // Copier copies the data of modules between SQLite and PostgreSQL, one module at a time.
 type Copier struct {
 	Params
-	lock *storage.Lock
+	lock *disk.Lock
 	// replacedName is the name of the folder for SQLite files that have been copied. It is empty until the folder is needed.
 	replacedName string
 }
 
-// NewCopier locks the data dir against other copies. The caller must call Close. NewCopier returns a *storage.LockedError if another
+// NewCopier locks the data dir against other copies. The caller must call Close. NewCopier returns a *disk.LockedError if another
 // copy is running there.
 func NewCopier(p Params) (*Copier, error) {
 	if p.Tell == nil {
@@ -80,15 +84,15 @@ func NewCopier(p Params) (*Copier, error) {
 	if p.beforeStep == nil {
 		p.beforeStep = func(string) error { return nil }
 	}
-	err := storage.MkdirAllSynced(p.DataDir)
+	err := disk.MkdirAllSynced(p.DataDir)
 	if err != nil {
 		return nil, fmt.Errorf("make data dir: %w", err)
 	}
 	c := &Copier{Params: p}
-	if c.lock, err = storage.Acquire(filepath.Join(p.DataDir, copyLockFile), storage.ThisProcess(p.Node)); err != nil {
+	if c.lock, err = disk.Acquire(filepath.Join(p.DataDir, copyLockFile), disk.ThisProcess(p.Node)); err != nil {
 		return nil, err
 	}
-	if _, err := os.Lstat(storage.SwapFile(p.DataDir)); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Lstat(store.SwapFile(p.DataDir)); !errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.Join(fmt.Errorf("a restore in %s was interrupted: run it again first", p.DataDir), c.lock.Release())
 	}
 	if err := removeStagingDir(p.DataDir); err != nil { // a crashed copy may have left it
@@ -101,10 +105,10 @@ func NewCopier(p Params) (*Copier, error) {
 // without data.
 //
 // Besides errors of storage.DB.Open and PostgreSQL, it returns:
-//   - *storage.LockedError if a node has the file open;
-//   - *storage.NoSchemaError if the schema is missing and the database user may not create it;
-//   - *ExistsError or *storage.ForeignError if the schema holds other data;
-//   - *MismatchError, *IncompatibleError or *storage.LaterSchemaError.
+//   - *disk.LockedError if a node has the file open;
+//   - *pg.NoSchemaError if the schema is missing and the database user may not create it;
+//   - *ExistsError or *store.ForeignError if the schema holds other data;
+//   - *MismatchError, *IncompatibleError or *migrate.LaterSchemaError.
 func (c *Copier) CopyToPostgres(ctx context.Context, module string) (Result, error) {
 	return c.run(ctx, module, (*moduleCopy).copyToPostgres)
 }
@@ -115,7 +119,7 @@ func (c *Copier) CopyToPostgres(ctx context.Context, module string) (Result, err
 // Besides errors of storage.DB.Open and PostgreSQL, it returns:
 //   - *RunningError if nodes are using the data;
 //   - *ExistsError if the data dir holds, or has a record of, another store of the module;
-//   - *MismatchError, *IncompatibleError or *storage.LaterSchemaError.
+//   - *MismatchError, *IncompatibleError or *migrate.LaterSchemaError.
 func (c *Copier) CopyToSQLite(ctx context.Context, module string) (Result, error) {
 	return c.run(ctx, module, (*moduleCopy).copyToSQLite)
 }
@@ -124,7 +128,7 @@ func (c *Copier) CopyToSQLite(ctx context.Context, module string) (Result, error
 // the tables as they are now.
 //
 // The error joins one *IncompatibleError for each column that the copy would reject. Other errors are ErrPendingMigrations,
-// *ExistsError, *storage.LaterSchemaError, *storage.NoSchemaError and those of PostgreSQL.
+// *ExistsError, *migrate.LaterSchemaError, *pg.NoSchemaError and those of PostgreSQL.
 func (c *Copier) CheckCopyToPostgres(ctx context.Context, module string) (Result, error) {
 	return c.run(ctx, module, (*moduleCopy).dryRunCopyToPostgres)
 }
@@ -179,7 +183,7 @@ type moduleCopy struct {
 	// conn is the connection to PostgreSQL. The module's schema comes first in its search path.
 	conn *sql.Conn
 	// schemaState is the state of the module's schema before the copy.
-	schemaState storage.SchemaState
+	schemaState pg.SchemaState
 	// replacedDir returns the folder to which a copied SQLite file moves.
 	replacedDir func() (string, error)
 	// result is filled in as the copy proceeds.
@@ -223,7 +227,7 @@ func (c *moduleCopy) migrateInStagingDir(ctx context.Context, server *storage.Se
 
 // hasSQLiteFile reports whether the data dir holds the module's SQLite file. A journal without its database file is an error.
 func (c *moduleCopy) hasSQLiteFile() (bool, error) {
-	path := filepath.Join(c.DataDir, storage.FileOf(c.module))
+	path := filepath.Join(c.DataDir, store.FileOf(c.module))
 	switch _, err := os.Stat(path); {
 	case err == nil:
 		return true, nil
@@ -256,13 +260,13 @@ func inTransaction(ctx context.Context, conn *sql.Conn, work func(*sql.Tx) error
 }
 
 // compareTables reads all tables from both engines, and returns a *MismatchError if any of them differ.
-func (c *moduleCopy) compareTables(ctx context.Context, server storage.DBTX) (equal []Table, err error) {
+func (c *moduleCopy) compareTables(ctx context.Context, server sqlconn.DBTX) (equal []Table, err error) {
 	tables, err := postgresTables(ctx, server, c.module)
 	if err != nil {
 		return nil, err
 	}
-	mismatch := &MismatchError{Module: c.module, File: filepath.Join(c.DataDir, storage.FileOf(c.module)), Where: c.Server.Where()}
-	err = storage.ViewLocked(ctx, c.DataDir, c.module, func(ctx context.Context, file storage.DBTX) error {
+	mismatch := &MismatchError{Module: c.module, File: filepath.Join(c.DataDir, store.FileOf(c.module)), Where: c.Server.Where()}
+	err = sqlite.ViewLocked(ctx, c.DataDir, c.module, func(ctx context.Context, file sqlconn.DBTX) error {
 		tables, err := matchTables(ctx, file, c.module, tables, false)
 		if err != nil {
 			return err
@@ -291,7 +295,7 @@ func (c *moduleCopy) compareTables(ctx context.Context, server storage.DBTX) (eq
 
 // checkMigrated returns ErrPendingMigrations if a database lacks any of this binary's migrations. data is a connection to the
 // database, and db supplies the migrations.
-func checkMigrated(ctx context.Context, db *storage.DB, data storage.DBTX) error {
+func checkMigrated(ctx context.Context, db *storage.DB, data sqlconn.DBTX) error {
 	behind, err := db.NeedsMigration(ctx, data)
 	if behind {
 		return fmt.Errorf("module %s cannot be checked: %w", db.Module(), ErrPendingMigrations)
@@ -301,7 +305,7 @@ func checkMigrated(ctx context.Context, db *storage.DB, data storage.DBTX) error
 
 // checkTables is the dry run of a copy: it reads and converts all tables, and lists them in the result. It continues after a table
 // with invalid values, so that the error names every column with such values.
-func (r *Result) checkTables(ctx context.Context, db storage.DBTX, tables []*table, selectExpr func(column) string, convert valueConverter) (incompatible error) {
+func (r *Result) checkTables(ctx context.Context, db sqlconn.DBTX, tables []*table, selectExpr func(column) string, convert valueConverter) (incompatible error) {
 	for _, t := range tables {
 		s, err := checksumTable(ctx, db, t, selectExpr, convert)
 		if _, ok := errors.AsType[*IncompatibleError](err); err != nil && !ok {

@@ -16,9 +16,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/dbcopy"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/pg/presence"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
@@ -38,7 +44,7 @@ INSERT INTO currencies VALUES ('EUR');
 type module struct {
 	*eventlog.Log
 	db  *storage.DB
-	sql *storage.Queries[storage.DBTX]
+	sql *storage.Queries[sqlconn.DBTX]
 }
 
 func newModule(name, dir string, server *storage.Server, migrations fs.FS) (m module, err error) {
@@ -47,7 +53,7 @@ func newModule(name, dir string, server *storage.Server, migrations fs.FS) (m mo
 		return m, err
 	}
 	m.Log = eventlog.New(m.db)
-	m.sql = storage.Bind(m.db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
+	m.sql = storage.Bind(m.db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
 	_, err = schedule.New(m.db, nil, slog.New(slog.DiscardHandler), time.Now)
 	return m, err
 }
@@ -73,7 +79,7 @@ func (m module) close(t testing.TB) {
 	require.NoError(t, m.db.Close(context.WithoutCancel(t.Context())))
 }
 
-func (m module) write(t testing.TB, fn func(context.Context, storage.DBTX) error) {
+func (m module) write(t testing.TB, fn func(context.Context, sqlconn.DBTX) error) {
 	t.Helper()
 	require.NoError(t, m.sql.Write(t.Context(), fn))
 }
@@ -82,7 +88,7 @@ func (m module) write(t testing.TB, fn func(context.Context, storage.DBTX) error
 func (m module) fill(t *testing.T) {
 	t.Helper()
 	var told []model.Delivery
-	m.write(t, func(ctx context.Context, db storage.DBTX) error {
+	m.write(t, func(ctx context.Context, db sqlconn.DBTX) error {
 		for i := range 100 {
 			id := fmt.Sprintf("order-%03d", i)
 			var picture, weight any
@@ -132,7 +138,7 @@ func (m module) fill(t *testing.T) {
 func rows(t *testing.T, path string) map[string][]string {
 	t.Helper()
 	found := make(map[string][]string)
-	require.NoError(t, storage.View(t.Context(), path, "order", func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, sqlite.View(t.Context(), path, "order", func(ctx context.Context, db sqlconn.DBTX) error {
 		for _, table := range []string{"orders", "lines", "currencies", "events", "deliveries", "inbox", "timers", "schedules", "listening", "caught_up", "resumed", "dropped", "forgotten"} {
 			var columns string
 			if err := db.QueryRowContext(ctx, `SELECT group_concat('quote("' || name || '")', ' || '','' || ') FROM pragma_table_info($1)`, table).Scan(&columns); err != nil {
@@ -221,7 +227,7 @@ func TestCopyToPostgresAndBack(t *testing.T) {
 	// A node that starts on SQLite must not create an empty store.
 	alone, err := newModule("order", dir, nil, schema)
 	require.NoError(t, err)
-	var lost *storage.LostStoreError
+	var lost *store.LostStoreError
 	require.ErrorAs(t, alone.db.Open(t.Context()), &lost)
 	require.Equal(t, server.Database.Where(), lost.Server)
 
@@ -248,7 +254,7 @@ func TestCopyToPostgresAndBack(t *testing.T) {
 	// A node that starts on PostgreSQL finds no data there.
 	shared, err := newModule("order", dir, server, schema)
 	require.NoError(t, err)
-	var none *storage.NoSchemaError
+	var none *pg.NoSchemaError
 	require.ErrorAs(t, shared.db.Open(t.Context()), &none)
 	require.Equal(t, back.Replaced, none.Replaced)
 
@@ -273,7 +279,7 @@ func TestNewDeliveries(t *testing.T) {
 		last, err := m.Ports().Log.Open(t.Context(), 0, 1000)
 		require.NoError(t, err)
 		var told []model.Delivery
-		m.write(t, func(ctx context.Context, _ storage.DBTX) error {
+		m.write(t, func(ctx context.Context, _ sqlconn.DBTX) error {
 			e := &model.Event{Topic: "order.created", Key: "order-001", Version: 2, Schema: 1, Time: time.Now(), Data: []byte("{}")}
 			return m.Ports().Log.Append(ctx, e, []string{"mail"}, func(d []model.Delivery) { told = d })
 		})
@@ -317,7 +323,7 @@ func TestInterruptedCopy(t *testing.T) {
 				shared, err := newModule("order", t.TempDir(), server, schema)
 				require.NoError(t, err)
 				if _, there := os.Stat(filepath.Join(dir, "order.db")); there == nil {
-					var unfinished *storage.UnfinishedCopyError
+					var unfinished *pg.UnfinishedCopyError
 					require.ErrorAs(t, shared.db.Open(t.Context()), &unfinished)
 				}
 			}
@@ -390,7 +396,7 @@ func TestRefusals(t *testing.T) {
 	m := open(t, dir, nil)
 	m.fill(t)
 	_, err := copyTableToPostgres.run(t, dir, server, nil)
-	var locked *storage.LockedError
+	var locked *disk.LockedError
 	require.ErrorAs(t, err, &locked, "a node has the file")
 	m.close(t)
 
@@ -465,7 +471,7 @@ func TestOneSideChangesAfterACrash(t *testing.T) {
 	})
 	require.ErrorIs(t, err, crash)
 	m = open(t, dir, nil)
-	m.write(t, func(ctx context.Context, db storage.DBTX) error {
+	m.write(t, func(ctx context.Context, db sqlconn.DBTX) error {
 		_, err := db.ExecContext(ctx, `UPDATE orders SET total = total + 1 WHERE id = 'order-001'`)
 		return err
 	})
@@ -493,7 +499,7 @@ func TestLaterRelease(t *testing.T) {
 	dir, server := t.TempDir(), database(t)
 	run(newModule("order", dir, nil, later))
 	_, err := copyTableToPostgres.run(t, dir, server, nil)
-	var newer *storage.LaterSchemaError
+	var newer *migrate.LaterSchemaError
 	require.ErrorAs(t, err, &newer)
 	require.Equal(t, [...]int64{2, 1}, [...]int64{newer.Has, newer.Knows})
 	require.FileExists(t, filepath.Join(dir, "order.db"))

@@ -14,6 +14,7 @@ import (
 	"holon/modules/runtime/db/dbcopy"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -42,7 +43,7 @@ func (o customModule) exec(where *storage.Server, statements ...string) (value s
 	o.t.Helper()
 	m := openWith(o.t, o.migrations, o.dir, where)
 	defer m.close(o.t)
-	m.write(o.t, func(ctx context.Context, db storage.DBTX) error {
+	m.write(o.t, func(ctx context.Context, db sqlconn.DBTX) error {
 		last := len(statements) - 1
 		for _, statement := range statements[:last] {
 			if _, err := db.ExecContext(ctx, statement); err != nil {

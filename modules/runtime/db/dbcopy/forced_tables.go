@@ -5,15 +5,15 @@ import (
 	"fmt"
 	"strings"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlrows"
 	"holon/modules/runtime/deploy/pgcopy"
-	"holon/modules/storage"
 )
 
 // forcedTables are the quoted names of the role's own tables whose policies apply to the role, because they have FORCE ROW LEVEL SECURITY.
 type forcedTables []string
 
-func readForcedTables(ctx context.Context, tx storage.DBTX) (tables forcedTables, err error) {
+func readForcedTables(ctx context.Context, tx sqlconn.DBTX) (tables forcedTables, err error) {
 	const query = `SELECT quote_ident(relname) FROM pg_class WHERE relnamespace = to_regnamespace(quote_ident(current_schema()))
 		AND relforcerowsecurity AND pg_has_role(relowner, 'USAGE') AND row_security_active(oid) ORDER BY 1`
 	var name string
@@ -23,7 +23,7 @@ func readForcedTables(ctx context.Context, tx storage.DBTX) (tables forcedTables
 
 // withoutForce lets work see and write all rows in tx. No other session ever sees the tables without FORCE, but each waits for them until tx
 // ends. So no node may be using the schema.
-func withoutForce(ctx context.Context, tx storage.DBTX, work func() error) error {
+func withoutForce(ctx context.Context, tx sqlconn.DBTX, work func() error) error {
 	tables, err := readForcedTables(ctx, tx)
 	if err != nil {
 		return err
@@ -38,7 +38,7 @@ func withoutForce(ctx context.Context, tx storage.DBTX, work func() error) error
 }
 
 // shadowForcedTables lets the rest of tx read all rows while nodes use the schema. It hides each forced table behind a temporary copy.
-func shadowForcedTables(ctx context.Context, tx storage.DBTX, schema string) error {
+func shadowForcedTables(ctx context.Context, tx sqlconn.DBTX, schema string) error {
 	tables, err := readForcedTables(ctx, tx)
 	if err != nil || len(tables) == 0 {
 		return err
@@ -58,7 +58,7 @@ func shadowForcedTables(ctx context.Context, tx storage.DBTX, schema string) err
 	return err
 }
 
-func (tables forcedTables) execForEach(ctx context.Context, tx storage.DBTX, format string) error {
+func (tables forcedTables) execForEach(ctx context.Context, tx sqlconn.DBTX, format string) error {
 	for _, table := range tables {
 		if _, err := tx.ExecContext(ctx, fmt.Sprintf(format, table)); err != nil {
 			return fmt.Errorf("reach all rows of table %s: %w", table, err)

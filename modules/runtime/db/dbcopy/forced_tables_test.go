@@ -11,7 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/dbcopy"
+	"holon/modules/runtime/db/engine"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
 	"holon/transport/runtime/tenancy"
@@ -42,7 +45,7 @@ func TestCopyRowsOfAllTenants(t *testing.T) {
 			newStore := func(name, dir string, server *storage.Server) (*storage.DB, error) {
 				return storage.New(storage.Params{Module: name, Dir: dir, Server: server, Migrations: migrations, Tenant: c.tenant, Log: slog.New(slog.DiscardHandler)})
 			}
-			openAndClose := func(server *storage.Server) storage.Stats {
+			openAndClose := func(server *storage.Server) engine.Stats {
 				db, err := newStore("order", dir, server)
 				require.NoError(t, err)
 				require.NoError(t, db.Open(t.Context()))
@@ -62,7 +65,7 @@ func TestCopyRowsOfAllTenants(t *testing.T) {
 			requireAllRows((*dbcopy.Copier).CheckCopyToPostgres, copyTableToPostgres)
 			require.Equal(t, c.hiddenTables, openAndClose(server).Server.HiddenTables, "FORCE is as the migration has left it")
 			requireAllRows((*dbcopy.Copier).CheckCopyToSQLite, toFiles)
-			require.NoError(t, storage.View(t.Context(), filepath.Join(dir, "order.db"), "order", func(ctx context.Context, db storage.DBTX) error {
+			require.NoError(t, sqlite.View(t.Context(), filepath.Join(dir, "order.db"), "order", func(ctx context.Context, db sqlconn.DBTX) error {
 				require.Equal(t, "a,b", storagetest.ValueOf(t, ctx, db, `SELECT group_concat(tenant ORDER BY tenant) FROM lines`))
 				return nil
 			}))

@@ -9,6 +9,7 @@ import (
 
 	"holon/modules/runtime/db/dbcopy"
 	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -28,7 +29,7 @@ func TestNamesThatDifferInADash(t *testing.T) {
 		m, err := newModule(name, dir, server, schema)
 		require.NoError(t, err)
 		require.NoError(t, m.db.Open(t.Context()), "the other module's replaced schema is not this one's")
-		m.write(t, func(ctx context.Context, db storage.DBTX) error {
+		m.write(t, func(ctx context.Context, db sqlconn.DBTX) error {
 			_, err := db.ExecContext(ctx, `INSERT INTO currencies VALUES ('USD')`)
 			return err
 		})

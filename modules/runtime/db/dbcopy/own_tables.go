@@ -8,7 +8,7 @@ import (
 
 	"holon/modules/runtime/db/owntables"
 	"holon/modules/runtime/db/owntables/catalog"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
 )
 
 // markOwnTables gives each of holon's tables in one database its declaration. A module that does not use a component may have a table with
@@ -73,7 +73,7 @@ func (t *table) unmatchedError(place string) error {
 }
 
 // checkNothingWaits fails if the server has waiting work that SQLite cannot hold. It keeps others from adding such work until tx ends.
-func checkNothingWaits(ctx context.Context, tx storage.DBTX, module string) error {
+func checkNothingWaits(ctx context.Context, tx sqlconn.DBTX, module string) error {
 	tables, err := allPostgresTables(ctx, tx, module, nil)
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/dbcopy"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
@@ -32,7 +33,7 @@ func TestUnknownTableOfHolonIsRefused(t *testing.T) {
 				source = server
 			}
 			m := open(t, dir, source)
-			m.write(t, func(ctx context.Context, db storage.DBTX) error {
+			m.write(t, func(ctx context.Context, db sqlconn.DBTX) error {
 				_, err := db.ExecContext(ctx, `CREATE TABLE holon_future (id bigint PRIMARY KEY)`)
 				return err
 			})

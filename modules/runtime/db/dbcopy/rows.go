@@ -15,7 +15,7 @@ import (
 
 	"holon/modules/runtime/db/portable"
 	"holon/modules/runtime/db/postgres"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
 )
 
 // tableReader reads all rows of a table from either engine, converts them, and computes their checksum. It implements
@@ -50,7 +50,7 @@ type invalidValues struct {
 }
 
 // newTableReader starts to read a table. selectExpr is sqliteSelectExpr or postgresSelectExpr, whichever matches db.
-func newTableReader(ctx context.Context, db storage.DBTX, t *table, selectExpr func(column) string, convert valueConverter) (*tableReader, error) {
+func newTableReader(ctx context.Context, db sqlconn.DBTX, t *table, selectExpr func(column) string, convert valueConverter) (*tableReader, error) {
 	columns := make([]string, len(t.columns))
 	n := len(t.columns)
 	r := &tableReader{table: t, row: make([]any, n), scanTargets: make([]any, n), converted: make([]any, n), invalid: make([]invalidValues, n), convert: convert}
@@ -162,7 +162,7 @@ func (r *tableReader) Err() error {
 func (r *tableReader) close() error { return errors.Join(r.Err(), r.rows.Close()) }
 
 // checksumTable reads a whole table and returns its checksum. If convert is not nil, it also checks that each value can be converted.
-func checksumTable(ctx context.Context, db storage.DBTX, t *table, selectExpr func(column) string, convert valueConverter) (*checksum, error) {
+func checksumTable(ctx context.Context, db sqlconn.DBTX, t *table, selectExpr func(column) string, convert valueConverter) (*checksum, error) {
 	r, err := newTableReader(ctx, db, t, selectExpr, convert)
 	if err != nil {
 		return nil, err
@@ -173,7 +173,7 @@ func checksumTable(ctx context.Context, db storage.DBTX, t *table, selectExpr fu
 }
 
 // copyTableToPostgres copies the rows of a table from SQLite to PostgreSQL, and returns their checksum.
-func copyTableToPostgres(ctx context.Context, file storage.DBTX, server *sql.Conn, t *table) (*checksum, error) {
+func copyTableToPostgres(ctx context.Context, file sqlconn.DBTX, server *sql.Conn, t *table) (*checksum, error) {
 	r, err := newTableReader(ctx, file, t, sqliteSelectExpr, convertForPostgres)
 	if err != nil {
 		return nil, err
@@ -196,7 +196,7 @@ func copyTableToPostgres(ctx context.Context, file storage.DBTX, server *sql.Con
 const rowsPerInsert = 32
 
 // copyTableToSQLite copies the rows of a table from PostgreSQL to SQLite, and returns their checksum.
-func copyTableToSQLite(ctx context.Context, server, file storage.DBTX, t *table) (_ *checksum, err error) {
+func copyTableToSQLite(ctx context.Context, server, file sqlconn.DBTX, t *table) (_ *checksum, err error) {
 	if _, err := file.ExecContext(ctx, "DELETE FROM "+quoteName(t.name)); err != nil { // migrations may have inserted rows
 		return nil, fmt.Errorf("empty table %s: %w", t.name, err)
 	}
@@ -286,7 +286,7 @@ func (s *checksum) String() string { return fmt.Sprintf("%016x", s.parts[0]) }
 
 // verifyTables reads the copied tables from db, and compares them with the checksums of the source. Call it after all tables have been
 // filled, because a trigger on one table may change another.
-func verifyTables(ctx context.Context, db storage.DBTX, selectExpr func(column) string, tables []*table, sourceSums []*checksum) (copied []Table, err error) {
+func verifyTables(ctx context.Context, db sqlconn.DBTX, selectExpr func(column) string, tables []*table, sourceSums []*checksum) (copied []Table, err error) {
 	for i, t := range tables {
 		targetSum, err := checksumTable(ctx, db, t, selectExpr, nil)
 		if err != nil {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlrows"
-	"holon/modules/storage"
 )
 
 // An ID must never be reused, even after its row was deleted, because links and other modules may still refer to it. A copy therefore
@@ -18,7 +18,7 @@ type sequence struct {
 }
 
 // postgresSequences returns the schema's sequences that generate IDs: for serial and identity columns and for column defaults.
-func postgresSequences(ctx context.Context, server storage.DBTX) (found []sequence, err error) {
+func postgresSequences(ctx context.Context, server sqlconn.DBTX) (found []sequence, err error) {
 	const query = `SELECT s.seqrelid::regclass::text, c.relname::text, a.attname::text
 		FROM (SELECT objid, refobjid, refobjsubid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype IN ('a', 'i')
 			UNION SELECT d.refobjid, f.adrelid, f.adnum FROM pg_attrdef f JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid
@@ -35,7 +35,7 @@ func postgresSequences(ctx context.Context, server storage.DBTX) (found []sequen
 
 // sqliteCounter returns the last ID that SQLite's AUTOINCREMENT has generated for the column. hasCounter is false if the column cannot
 // have such a counter. SQLite ignores the counter of a table without AUTOINCREMENT.
-func (s sequence) sqliteCounter(ctx context.Context, file storage.DBTX) (hasCounter bool, last int64, err error) {
+func (s sequence) sqliteCounter(ctx context.Context, file sqlconn.DBTX) (hasCounter bool, last int64, err error) {
 	err = file.QueryRowContext(ctx, `SELECT count(*) FROM pragma_table_info($1)
 		WHERE name = $2 AND pk = 1 AND EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence')`, s.table, s.column).Scan(&hasCounter)
 	if err == nil && hasCounter {
@@ -45,7 +45,7 @@ func (s sequence) sqliteCounter(ctx context.Context, file storage.DBTX) (hasCoun
 }
 
 // copyToPostgres advances the sequence past the copied rows and past SQLite's counter. It never moves the sequence back.
-func (s sequence) copyToPostgres(ctx context.Context, file, server storage.DBTX) error {
+func (s sequence) copyToPostgres(ctx context.Context, file, server sqlconn.DBTX) error {
 	_, last, err := s.sqliteCounter(ctx, file)
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func (s sequence) copyToPostgres(ctx context.Context, file, server storage.DBTX)
 }
 
 // copyToSQLite advances SQLite's counter to the last value of the sequence. It never moves the counter back.
-func (s sequence) copyToSQLite(ctx context.Context, file, server storage.DBTX) error {
+func (s sequence) copyToSQLite(ctx context.Context, file, server sqlconn.DBTX) error {
 	hasCounter, last, err := s.sqliteCounter(ctx, file)
 	if err != nil || !hasCounter {
 		return err
@@ -74,8 +74,8 @@ func (s sequence) copyToSQLite(ctx context.Context, file, server storage.DBTX) e
 
 // copyIDCounters copies the ID counters of the given tables, so that no ID is used twice. The tables' rows must already be copied.
 // copyCounter copies one counter, to PostgreSQL or to SQLite.
-func copyIDCounters(ctx context.Context, file, server storage.DBTX, tables []*table,
-	copyCounter func(sequence, context.Context, storage.DBTX, storage.DBTX) error) error {
+func copyIDCounters(ctx context.Context, file, server sqlconn.DBTX, tables []*table,
+	copyCounter func(sequence, context.Context, sqlconn.DBTX, sqlconn.DBTX) error) error {
 	sequences, err := postgresSequences(ctx, server)
 	if err != nil {
 		return err

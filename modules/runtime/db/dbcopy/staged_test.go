@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/dbcopy"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -16,7 +16,7 @@ func TestStagedEventsAreNotLeftBehind(t *testing.T) {
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	m := open(t, dir, server)
-	m.write(t, func(ctx context.Context, db storage.DBTX) error {
+	m.write(t, func(ctx context.Context, db sqlconn.DBTX) error {
 		_, err := db.ExecContext(ctx, `INSERT INTO holon_staged VALUES (1, 'id', 'order.created', 'a', 0, 1, 0, '', '', '{}')`)
 		return err
 	})

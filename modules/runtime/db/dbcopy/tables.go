@@ -9,8 +9,8 @@ import (
 
 	"holon/modules/runtime/db/owntables"
 	"holon/modules/runtime/db/portable"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlrows"
-	"holon/modules/storage"
 )
 
 // table describes a table of a module. Its columns are sorted by name.
@@ -37,13 +37,13 @@ type column struct {
 }
 
 // postgresTables returns the tables to copy from a module's schema, sorted by name. attached is as for markOwnTables.
-func postgresTables(ctx context.Context, db storage.DBTX, module string, attached ...string) ([]*table, error) {
+func postgresTables(ctx context.Context, db sqlconn.DBTX, module string, attached ...string) ([]*table, error) {
 	tables, err := allPostgresTables(ctx, db, module, attached)
 	return slices.DeleteFunc(tables, (*table).staysBehind), err
 }
 
 // allPostgresTables is like postgresTables, but includes the tables that are not copied.
-func allPostgresTables(ctx context.Context, db storage.DBTX, module string, attached []string) ([]*table, error) {
+func allPostgresTables(ctx context.Context, db sqlconn.DBTX, module string, attached []string) ([]*table, error) {
 	const query = `SELECT c.relname::text, a.attname::text, t.typname::text, format_type(t.oid, NULL),
 			CASE WHEN a.atttypmod < 0 THEN -1 WHEN t.typname = 'varchar' THEN a.atttypmod - 4
 				WHEN t.typname = 'numeric' THEN (a.atttypmod - 4) >> 16 ELSE a.atttypmod END,
@@ -95,7 +95,7 @@ func quoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, 
 // matchTables compares the PostgreSQL tables with the tables in the SQLite file, and returns the tables and columns that can be
 // copied. It sets sqliteType in the returned columns. The error holds an *IncompatibleError for each table or column that cannot be
 // copied. toSQLite is the direction of the copy.
-func matchTables(ctx context.Context, file storage.DBTX, module string, tables []*table, toSQLite bool) (compatible []*table, err error) {
+func matchTables(ctx context.Context, file sqlconn.DBTX, module string, tables []*table, toSQLite bool) (compatible []*table, err error) {
 	inFile, err := sqliteTables(ctx, file, module)
 	if err != nil {
 		return nil, err
@@ -156,7 +156,7 @@ func (c column) typeProblem(toSQLite bool) string {
 }
 
 // sqliteTables returns all tables of an SQLite file, sorted by name.
-func sqliteTables(ctx context.Context, file storage.DBTX, module string) ([]*table, error) {
+func sqliteTables(ctx context.Context, file sqlconn.DBTX, module string) ([]*table, error) {
 	const query = `SELECT t.name, c.name, c.type FROM sqlite_schema t, pragma_table_info(t.name) c
 		WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY t.name, c.name`
 	var found []*table

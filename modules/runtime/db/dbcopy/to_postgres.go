@@ -11,7 +11,12 @@ import (
 	"path/filepath"
 	"slices"
 
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
@@ -32,7 +37,7 @@ func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 	if c.result.StoreID, err = c.migrate(ctx, c.DataDir, nil); err != nil {
 		return err
 	}
-	lock, err := storage.Acquire(storage.LockFile(c.DataDir, c.module), storage.ThisProcess(c.Node))
+	lock, err := disk.Acquire(store.LockFile(c.DataDir, c.module), disk.ThisProcess(c.Node))
 	if err != nil {
 		return err
 	}
@@ -84,7 +89,7 @@ func (c *moduleCopy) copyDataIntoSchema(ctx context.Context) (copied []Table, er
 		return nil, err
 	}
 	err = inTransaction(ctx, c.conn, func(tx *sql.Tx) error {
-		err := storage.ViewLocked(ctx, c.DataDir, c.module, func(ctx context.Context, file storage.DBTX) error {
+		err := sqlite.ViewLocked(ctx, c.DataDir, c.module, func(ctx context.Context, file sqlconn.DBTX) error {
 			tables, err := matchTables(ctx, file, c.module, tables, false)
 			if err != nil {
 				return err
@@ -100,7 +105,7 @@ func (c *moduleCopy) copyDataIntoSchema(ctx context.Context) (copied []Table, er
 			}
 		}
 		if err == nil {
-			err = storage.CompleteCopy(ctx, tx, c.module, c.result.StoreID)
+			err = pg.CompleteCopy(ctx, tx, c.module, c.result.StoreID)
 		}
 		if err == nil {
 			err = c.beforeStep("commit " + c.module)
@@ -110,10 +115,10 @@ func (c *moduleCopy) copyDataIntoSchema(ctx context.Context) (copied []Table, er
 	return copied, err
 }
 
-func (c *moduleCopy) createSchema(ctx context.Context, db storage.DBTX) error {
+func (c *moduleCopy) createSchema(ctx context.Context, db sqlconn.DBTX) error {
 	_, err := db.ExecContext(ctx, "CREATE SCHEMA "+quoteName(c.schemaName()))
 	if postgres.KindOf(err) == postgres.Refused {
-		return &storage.NoSchemaError{Module: c.module, Where: c.Server.Where()}
+		return &pg.NoSchemaError{Module: c.module, Where: c.Server.Where()}
 	}
 	if err != nil {
 		return fmt.Errorf("create schema %s: %w", c.schemaName(), err)
@@ -123,7 +128,7 @@ func (c *moduleCopy) createSchema(ctx context.Context, db storage.DBTX) error {
 
 // copyTablesIntoSchema copies all tables within tx, which must be a transaction on c.conn. It drops the foreign keys and adds them again at the
 // end, because tables may refer to each other.
-func (c *moduleCopy) copyTablesIntoSchema(ctx context.Context, file, tx storage.DBTX, tables []*table) (copied []Table, err error) {
+func (c *moduleCopy) copyTablesIntoSchema(ctx context.Context, file, tx sqlconn.DBTX, tables []*table) (copied []Table, err error) {
 	var dropKeys, addKeys string
 	err = tx.QueryRowContext(ctx, `SELECT coalesce(string_agg(format('ALTER TABLE %s DROP CONSTRAINT %I;', conrelid::regclass, conname), ''), ''),
 			coalesce(string_agg(format('ALTER TABLE %s ADD CONSTRAINT %I %s;', conrelid::regclass, conname, pg_get_constraintdef(k.oid)), ''), '')
@@ -167,12 +172,12 @@ func (c *moduleCopy) moveFileToReplacedDir() (to string, err error) {
 		return "", err
 	}
 	for _, suffix := range append(storage.Suffixes[:], "") {
-		name := storage.FileOf(c.module) + suffix
+		name := store.FileOf(c.module) + suffix
 		if err := os.Rename(filepath.Join(c.DataDir, name), filepath.Join(to, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", fmt.Errorf("move the copied file aside: %w", err)
 		}
 	}
-	return to, errors.Join(storage.SyncDir(to), storage.SyncDir(c.DataDir))
+	return to, errors.Join(disk.SyncDir(to), disk.SyncDir(c.DataDir))
 }
 
 // dryRunCopyToPostgres is a dry run of the copy to PostgreSQL. It reads and converts every row of the SQLite file, and changes nothing.
@@ -195,7 +200,7 @@ func (c *moduleCopy) dryRunCopyToPostgres(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return storage.ViewLocked(ctx, c.DataDir, c.module, func(ctx context.Context, file storage.DBTX) error {
+	return sqlite.ViewLocked(ctx, c.DataDir, c.module, func(ctx context.Context, file sqlconn.DBTX) error {
 		if err := checkMigrated(ctx, db, file); err != nil {
 			return err
 		}

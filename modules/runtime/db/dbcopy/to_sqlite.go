@@ -11,7 +11,12 @@ import (
 	"strings"
 	"time"
 
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/pg/presence"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 	"holon/transport/runtime/wake"
 )
@@ -51,7 +56,7 @@ func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	lock, err := storage.Acquire(storage.LockFile(c.DataDir, c.module), storage.ThisProcess(c.Node))
+	lock, err := disk.Acquire(store.LockFile(c.DataDir, c.module), disk.ThisProcess(c.Node))
 	if err != nil {
 		return err
 	}
@@ -97,9 +102,9 @@ func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 
 // replacedSchemaName returns an unused name for a schema that is being replaced. The name contains the current time, or a later second
 // if that name is taken.
-func replacedSchemaName(ctx context.Context, db storage.DBTX, schema string) (string, error) {
+func replacedSchemaName(ctx context.Context, db sqlconn.DBTX, schema string) (string, error) {
 	for at := time.Now().UTC(); ; at = at.Add(time.Second) {
-		name, taken := storage.ReplacedSchema(schema, storage.ReplacedPrefix+at.Format("20060102T150405Z")), false
+		name, taken := pg.ReplacedSchema(schema, store.ReplacedPrefix+at.Format("20060102T150405Z")), false
 		err := db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM pg_namespace WHERE nspname = $1)`, name).Scan(&taken)
 		if err != nil || !taken {
 			return name, err
@@ -151,7 +156,7 @@ func (c *moduleCopy) newNodesRunningError(nodes []presence.Node) error {
 
 // blockNewLeases keeps nodes from starting to use the schema until the transaction ends. A node needs a lease for that. blockNewLeases
 // fails if a node has already taken a lease since waitForNodesToStop returned.
-func (c *moduleCopy) blockNewLeases(ctx context.Context, tx storage.DBTX) error {
+func (c *moduleCopy) blockNewLeases(ctx context.Context, tx sqlconn.DBTX) error {
 	if err := presence.BlockLeases(ctx, tx); err != nil {
 		return err
 	}
@@ -176,7 +181,7 @@ func (c *moduleCopy) checkRenamePrivilege(ctx context.Context) error {
 }
 
 // lockTables returns the tables to copy. It blocks writes to them until the transaction ends.
-func lockTables(ctx context.Context, tx storage.DBTX, module string) ([]*table, error) {
+func lockTables(ctx context.Context, tx sqlconn.DBTX, module string) ([]*table, error) {
 	tables, err := postgresTables(ctx, tx, module)
 	if err != nil {
 		return nil, err
@@ -191,12 +196,12 @@ func lockTables(ctx context.Context, tx storage.DBTX, module string) ([]*table, 
 
 // copyDataIntoSQLiteFile creates an SQLite file in the staging folder, fills and verifies it, and moves it into the data dir. The caller holds the
 // module's lock.
-func (c *moduleCopy) copyDataIntoSQLiteFile(ctx context.Context, server storage.DBTX, tables []*table) (copied []Table, err error) {
+func (c *moduleCopy) copyDataIntoSQLiteFile(ctx context.Context, server sqlconn.DBTX, tables []*table) (copied []Table, err error) {
 	if err := c.migrateInStagingDir(ctx, nil); err != nil {
 		return nil, err
 	}
 	var sourceSums []*checksum
-	err = storage.Fill(ctx, c.stagingDir(), c.module, c.result.StoreID, func(ctx context.Context, file storage.DBTX) error {
+	err = sqlite.Fill(ctx, c.stagingDir(), c.module, c.result.StoreID, func(ctx context.Context, file sqlconn.DBTX) error {
 		if tables, err = matchTables(ctx, file, c.module, tables, true); err != nil {
 			return err
 		}
@@ -214,11 +219,11 @@ func (c *moduleCopy) copyDataIntoSQLiteFile(ctx context.Context, server storage.
 	if err != nil {
 		return nil, err
 	}
-	path := filepath.Join(c.stagingDir(), storage.FileOf(c.module))
-	if _, err := storage.Examine(ctx, path, c.module); err != nil {
+	path := filepath.Join(c.stagingDir(), store.FileOf(c.module))
+	if _, err := sqlite.Examine(ctx, path, c.module); err != nil {
 		return nil, err
 	}
-	err = storage.View(ctx, path, c.module, func(ctx context.Context, file storage.DBTX) error {
+	err = sqlite.View(ctx, path, c.module, func(ctx context.Context, file sqlconn.DBTX) error {
 		copied, err = verifyTables(ctx, file, sqliteSelectExpr, tables, sourceSums)
 		return err
 	})
@@ -233,7 +238,7 @@ func (c *moduleCopy) installFile(path string) error {
 	if err := c.beforeStep("place " + c.module); err != nil {
 		return err
 	}
-	owner, err := storage.FileOwnerOf(c.DataDir)
+	owner, err := disk.FileOwnerOf(c.DataDir)
 	if err != nil {
 		return err
 	}
@@ -244,10 +249,10 @@ func (c *moduleCopy) installFile(path string) error {
 	if err := errors.Join(owner.Give(f), f.Close()); err != nil {
 		return err
 	}
-	if err := os.Rename(path, filepath.Join(c.DataDir, storage.FileOf(c.module))); err != nil {
+	if err := os.Rename(path, filepath.Join(c.DataDir, store.FileOf(c.module))); err != nil {
 		return fmt.Errorf("move the copy into the data dir: %w", err)
 	}
-	if err := storage.SyncDir(c.DataDir); err != nil {
+	if err := disk.SyncDir(c.DataDir); err != nil {
 		return err
 	}
 	return storage.RecordStore(c.DataDir, c.module, c.result.StoreID)
@@ -284,7 +289,7 @@ func (c *moduleCopy) dryRunCopyToSQLite(ctx context.Context) error {
 		if err := shadowForcedTables(ctx, tx, c.schemaName()); err != nil {
 			return err
 		}
-		return storage.ViewLocked(ctx, c.stagingDir(), c.module, func(ctx context.Context, file storage.DBTX) error {
+		return sqlite.ViewLocked(ctx, c.stagingDir(), c.module, func(ctx context.Context, file sqlconn.DBTX) error {
 			compatible, err := matchTables(ctx, file, c.module, tables, true)
 			return errors.Join(err, c.result.checkTables(ctx, tx, compatible, postgresSelectExpr, convertForSQLite))
 		})

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/dbcopy"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 )
 
@@ -93,7 +94,7 @@ func TestValuesSurviveCopies(t *testing.T) {
 	use := func(where *storage.Server) {
 		m := openWith(t, o.migrations, o.dir, where)
 		defer m.close(t)
-		m.write(t, func(ctx context.Context, db storage.DBTX) error {
+		m.write(t, func(ctx context.Context, db sqlconn.DBTX) error {
 			for range 150 {
 				args, s := randomSale(r)
 				var id int64
@@ -111,7 +112,7 @@ func TestValuesSurviveCopies(t *testing.T) {
 			"at":    func(a, b sale) int { return a.At.Compare(b.At) },
 			"exact": func(a, b sale) int { return exact(a).Cmp(exact(b)) },
 		} {
-			require.NoError(t, m.sql.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+			require.NoError(t, m.sql.Read(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 				rows, err := db.QueryContext(ctx, "SELECT * FROM sales ORDER BY "+column)
 				require.NoError(t, err)
 				var all []sale

@@ -22,7 +22,7 @@ type Owner struct {
 	Started time.Time `json:"started"`
 }
 
-// ThisProcess describes the current process as the owner of a lock that it takes now.
+// ThisProcess describes the current process as the owner of a lock that it takes now. node may be empty.
 func ThisProcess(node string) Owner {
 	host, err := os.Hostname()
 	if err != nil {

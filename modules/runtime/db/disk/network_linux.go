@@ -22,8 +22,8 @@ var networkFileSystems = map[uint32]string{
 	0x786f4256: "VirtualBox",
 }
 
-// NetworkOf returns the kind of network or FUSE file system that holds dir, or "" for a local disk. If dir does not exist, it checks
-// the nearest parent that does.
+// NetworkOf returns the kind of network or FUSE file system that holds dir, such as "NFS". dir need not exist yet. The result is "" for
+// a local disk, and on systems other than Linux.
 func NetworkOf(dir string) string {
 	for {
 		s, err := statfs(dir)

@@ -2,5 +2,6 @@
 
 package disk
 
-// NetworkOf returns "", because network file systems are detected only on Linux.
+// NetworkOf returns the kind of network or FUSE file system that holds dir, such as "NFS". dir need not exist yet. The result is "" for
+// a local disk, and on systems other than Linux.
 func NetworkOf(string) string { return "" }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
@@ -23,16 +24,16 @@ func portableMigration(up string) *fstest.MapFile {
 }
 
 // openWithEventLog opens a store with an event log, as every module has. run calls a function with the writer's connection.
-func openWithEventLog(t *testing.T, p storage.Params) (db *storage.DB, run func(func(context.Context, storage.DBTX)), err error) {
+func openWithEventLog(t *testing.T, p storage.Params) (db *storage.DB, run func(func(context.Context, sqlconn.DBTX)), err error) {
 	t.Helper()
 	db, err = storage.New(p)
 	require.NoError(t, err)
 	eventlog.New(db)
-	q := storage.Bind(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+	q := storage.Bind(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
-	return db, func(fn func(context.Context, storage.DBTX)) {
+	return db, func(fn func(context.Context, sqlconn.DBTX)) {
 		t.Helper()
-		require.NoError(t, q.Write(t.Context(), func(ctx context.Context, c storage.DBTX) error { fn(ctx, c); return nil }))
+		require.NoError(t, q.Write(t.Context(), func(ctx context.Context, c sqlconn.DBTX) error { fn(ctx, c); return nil }))
 	}, db.Open(t.Context())
 }
 
@@ -54,7 +55,7 @@ func TestPortableColumns(t *testing.T) {
 		require.Empty(t, db.Problems())
 		noon := time.Date(2020, 1, 1, 12, 0, 0, 123456000, time.UTC)
 		east := time.FixedZone("", 9*3600)
-		run(func(ctx context.Context, c storage.DBTX) {
+		run(func(ctx context.Context, c sqlconn.DBTX) {
 			get := func(query string, args ...any) (v any) {
 				require.NoError(t, c.QueryRowContext(ctx, query, args...).Scan(&v), query)
 				return v
@@ -108,7 +109,7 @@ func TestPortableColumnsRefuse(t *testing.T) {
 		extra jsonb NOT NULL DEFAULT '1' CONSTRAINT short CHECK (length(extra) < 9), price numeric, CHECK (price <> 13));`)}
 	_, run, err := openWithEventLog(t, p)
 	require.NoError(t, err)
-	run(func(ctx context.Context, c storage.DBTX) {
+	run(func(ctx context.Context, c sqlconn.DBTX) {
 		for _, row := range []struct {
 			column string
 			value  any
@@ -181,7 +182,7 @@ func TestChangeToPortableColumns(t *testing.T) {
 		at := time.Now().In(time.FixedZone("JST", 9*3600))
 		db, run, err := openWithEventLog(t, p)
 		require.NoError(t, err)
-		run(func(ctx context.Context, c storage.DBTX) {
+		run(func(ctx context.Context, c sqlconn.DBTX) {
 			_, err := c.ExecContext(ctx, "INSERT INTO posts VALUES ($1), (NULL)", at)
 			require.NoError(t, err)
 			if p.Server == nil {
@@ -200,7 +201,7 @@ func TestChangeToPortableColumns(t *testing.T) {
 		db, run, err = openWithEventLog(t, p)
 		require.NoError(t, err)
 		require.Empty(t, db.Problems())
-		run(func(ctx context.Context, c storage.DBTX) {
+		run(func(ctx context.Context, c sqlconn.DBTX) {
 			var got time.Time
 			require.NoError(t, c.QueryRowContext(ctx, "SELECT at FROM posts WHERE at = $1", at).Scan(&got))
 			require.Equal(t, at.UTC().Truncate(time.Microsecond), got)
@@ -250,7 +251,7 @@ func TestStoredPortableColumns(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, db.Problems())
 	want := []any{time.Date(2026, 12, 26, 7, 47, 58, 173707000, time.UTC), time.Date(2026, 12, 26, 0, 0, 0, 0, time.UTC), "9.50", []byte("{}")}
-	run(func(ctx context.Context, c storage.DBTX) {
+	run(func(ctx context.Context, c sqlconn.DBTX) {
 		got := make([]any, len(want))
 		require.NoError(t, c.QueryRowContext(ctx, "SELECT sold_at, day, price, extra FROM sales WHERE sold_at = $1 AND day = $2 AND price = $3", want[:3]...).
 			Scan(&got[0], &got[1], &got[2], &got[3]))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqldriver"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
@@ -271,7 +272,7 @@ func sqlLarge(t *testing.T, h storagetest.SQLFixture) {
 func sqlConcurrent(t *testing.T, h storagetest.SQLFixture) {
 	ctx := t.Context()
 	require.NoError(t, storagetest.AddNote(ctx, h.SQL, "a"))
-	grow := func(ctx context.Context, on storage.DBTX) error {
+	grow := func(ctx context.Context, on sqlconn.DBTX) error {
 		var body string
 		if err := on.QueryRowContext(ctx, `SELECT body FROM notes WHERE id = 'a'`).Scan(&body); err != nil {
 			return err

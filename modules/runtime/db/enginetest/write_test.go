@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/db/write"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -128,10 +129,10 @@ func TestTransactionsDoNotNest(t *testing.T) {
 	p.Module = "other"
 	other := storagetest.OpenStore(t, p)
 	require.NoError(t, s.Write(t.Context(), func(ctx context.Context, _ *storagetest.Notes) error {
-		require.ErrorIs(t, s.Insert(ctx, "a", "1"), storage.ErrInTransaction)
-		require.ErrorIs(t, other.Insert(ctx, "a", "1"), storage.ErrInTransaction)
+		require.ErrorIs(t, s.Insert(ctx, "a", "1"), write.ErrInTransaction)
+		require.ErrorIs(t, other.Insert(ctx, "a", "1"), write.ErrInTransaction)
 		nothing := func(context.Context, *storagetest.Notes) error { return nil }
-		require.ErrorIs(t, s.Read(ctx, nothing), storage.ErrInTransaction)
+		require.ErrorIs(t, s.Read(ctx, nothing), write.ErrInTransaction)
 		return nil
 	}))
 }

@@ -50,7 +50,9 @@ func ReadSchemaState(ctx context.Context, db sqlconn.DBTX, where, module, schema
 	return s, nil
 }
 
-// CompleteCopy lets nodes open a PostgreSQL schema into which a module's data has been copied. storage.CompleteCopy has the details.
+// CompleteCopy lets nodes open a PostgreSQL schema into which a module's data has been copied. The schema must have been created with
+// Server.Copy. tx is the transaction that has filled the schema. storeID is the ID of the original database, which the schema takes
+// over.
 func CompleteCopy(ctx context.Context, tx sqlconn.DBTX, module, storeID string) error {
 	done, err := tx.ExecContext(ctx, `UPDATE holon_store SET module = replace(module, $1, $2), store_id = $3 WHERE starts_with(module, $1)`,
 		module+unfinishedCopySuffix, module, storeID)
@@ -67,8 +69,9 @@ func CompleteCopy(ctx context.Context, tx sqlconn.DBTX, module, storeID string) 
 	return nil
 }
 
-// ReplacedSchema returns the name under which a module's old schema is kept after its data was copied to SQLite. storage.ReplacedSchema
-// has the details.
+// ReplacedSchema returns the name under which a module's old schema is kept after its data was copied to SQLite. The name joins module
+// and replacedDir, which has the form "replaced-<time>". If the module's name is too long, a checksum replaces its end, so that
+// different modules still get different names.
 func ReplacedSchema(module, replacedDir string) string {
 	if len(module) > maxReplacedNameLength {
 		sum := fmt.Sprintf("_%08x", crc32.ChecksumIEEE([]byte(module)))

@@ -46,7 +46,7 @@ type Options struct {
 //
 // A module's transactions are SERIALIZABLE unless it requests another level, because code that was tested on SQLite relies on a single
 // order of all writes. At a weaker level, a customer could place an order while another transaction deletes that customer. The cost is
-// that a write function may run more than once. holon's bookkeeping ignores the module's level: storage.Freeing and the reads of
+// that a write function may run more than once. holon's bookkeeping ignores the module's level: write.MarkFreeing and the reads of
 // storage.BindReadCommitted use READ COMMITTED, and the rest is SERIALIZABLE.
 //
 // Even a read of one statement is a READ ONLY transaction at the module's level. Otherwise the read could see a state that no order of the

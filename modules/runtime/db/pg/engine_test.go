@@ -15,6 +15,7 @@ import (
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
@@ -160,7 +161,7 @@ func TestDatabasesThatAreRefused(t *testing.T) {
 
 	other := storagetest.PostgresParams(t, postgrestest.Database(t))
 	other.Dir = p.Dir
-	var another *storage.OtherStoreError
+	var another *store.OtherStoreError
 	require.ErrorAs(t, storagetest.NewStore(t, other).Open(t.Context()), &another, "the data dir remembers the first one")
 }
 

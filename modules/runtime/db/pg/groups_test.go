@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/pg"
+	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
@@ -201,7 +202,7 @@ func TestCommitStatements(t *testing.T) {
 		all.Go(func() {
 			err := s.Write(t.Context(), func(ctx context.Context, q *storagetest.Notes) error {
 				err := s.ExecOne(ctx, "UPDATE notes SET body = $1 WHERE id = 'last'", id)
-				return errors.Join(err, storage.WithCommit(ctx, postgres.CommitStatement{
+				return errors.Join(err, storage.WithCommit(ctx, pgdriver.CommitStatement{
 					SQL: "INSERT INTO notes SELECT $1, body FROM notes WHERE id = 'last' RETURNING id", Args: []any{id},
 					Row: func(func(...any) error) error {
 						if i == 0 {

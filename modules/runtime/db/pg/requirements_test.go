@@ -16,6 +16,7 @@ import (
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
@@ -78,9 +79,9 @@ func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
 	require.ErrorContains(t, old.Check(t.Context()), "release 0.3.0 changed")
 	require.Equal(t, "a red, b red", queryValue(t, p, `SELECT string_agg(id || ' ' || coalesce(colour, 'none'), ', ' ORDER BY id) FROM notes`))
 
-	var newer *storage.NewerStoreError
+	var newer *migrate.NewerStoreError
 	require.ErrorAs(t, storagetest.NewStore(t, first).Open(t.Context()), &newer)
-	require.Equal(t, storage.NewerStoreError{Module: "order", Path: p.Server.Database.Where(), Part: "order", Needs: 3, Knows: 1,
+	require.Equal(t, migrate.NewerStoreError{Module: "order", Path: p.Server.Database.Where(), Part: "order", Needs: 3, Knows: 1,
 		Release: "0.3.0", This: "0.1.0"}, *newer)
 	queryValue(t, p, `UPDATE holon_store SET module = 'order of release 0.3.0 or later' RETURNING module`) // as holon 0.6 does
 	storagetest.OpenAndClose(t, last)                                                                      // beside a node of the same release

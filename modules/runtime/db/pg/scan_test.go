@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
@@ -26,7 +27,7 @@ func TestScanFillsWhatPgxFills(t *testing.T) {
 	store, err := storage.New(storagetest.PostgresParams(t, address))
 	require.NoError(t, err)
 	handle := storage.SQL(store)
-	bound := storage.Bind(store, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+	bound := storage.Bind(store, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 	require.NoError(t, store.Open(t.Context()))
 	defer func() { require.NoError(t, store.Close(t.Context())) }()
 	plain, err := sql.Open("pgx", address)
@@ -55,7 +56,7 @@ func TestScanFillsWhatPgxFills(t *testing.T) {
 		`7`:                             {0, new(int), "", []int{}},
 	} {
 		for _, sample := range samples {
-			scan := func(ctx context.Context, db storage.DBTX) (result any) {
+			scan := func(ctx context.Context, db sqlconn.DBTX) (result any) {
 				dest := reflect.New(reflect.TypeOf(sample))
 				if db.QueryRowContext(ctx, "SELECT "+value).Scan(dest.Interface()) != nil {
 					return "refused"
@@ -64,7 +65,7 @@ func TestScanFillsWhatPgxFills(t *testing.T) {
 			}
 			want := scan(t.Context(), plain)
 			require.Equal(t, want, scan(t.Context(), handle), "%s into %T", value, sample)
-			require.NoError(t, bound.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+			require.NoError(t, bound.Read(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 				require.Equal(t, want, scan(ctx, db), "%s into %T, with Bind", value, sample)
 				return nil
 			}))

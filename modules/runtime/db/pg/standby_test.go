@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
@@ -89,7 +90,7 @@ func TestStandbyThatIsAway(t *testing.T) {
 	require.NoError(t, pair.Standby.Kill())
 	pair.CancelWaits(t)
 	requireUnknown(first.Write(t.Context(), func(ctx context.Context, _ *storagetest.Notes) error {
-		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: insert, Args: []any{"lost"}, Proof: insert, Proven: []any{"lost"}})
+		return storage.WithCommit(ctx, pgdriver.CommitStatement{SQL: insert, Args: []any{"lost"}, Proof: insert, Proven: []any{"lost"}})
 	}))
 	require.NoError(t, pair.Primary.Kill())
 	require.NoError(t, pair.Primary.Run())

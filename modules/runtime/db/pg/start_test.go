@@ -12,8 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -90,21 +92,21 @@ func TestRefusalLeavesNoSchema(t *testing.T) {
 	inFile := storagetest.Params(t.TempDir())
 	storagetest.OpenAndClose(t, inFile)
 	inFile.Server = storagetest.ServerAt(t, address)
-	require.ErrorAs(t, storagetest.NewStore(t, inFile).Open(t.Context()), new(*storage.InFileError))
+	require.ErrorAs(t, storagetest.NewStore(t, inFile).Open(t.Context()), new(*pg.InFileError))
 
 	p := storagetest.NodeAt(t, address)
 	require.NoError(t, storagetest.NewStore(t, p).Validate(t.Context()))
 	require.Equal(t, "public", storagetest.AsAdmin(t, address, allSchemas))
 	storagetest.OpenAndClose(t, p)
 	p.Server.Prefix = "shop_"
-	require.ErrorAs(t, storagetest.NewStore(t, p).Validate(t.Context()), new(*storage.OtherStoreError))
-	require.ErrorAs(t, storagetest.NewStore(t, p).Open(t.Context()), new(*storage.OtherStoreError))
+	require.ErrorAs(t, storagetest.NewStore(t, p).Validate(t.Context()), new(*store.OtherStoreError))
+	require.ErrorAs(t, storagetest.NewStore(t, p).Open(t.Context()), new(*store.OtherStoreError))
 
 	storagetest.AsAdmin(t, address, `ALTER SCHEMA "order" RENAME TO order_replaced_1`, `CREATE SCHEMA auth CREATE TABLE goose_db_version (id int)`, "SELECT 1")
 	p = storagetest.NodeAt(t, address)
 	require.ErrorContains(t, storagetest.NewStore(t, p).Open(t.Context()), "was moved")
 	p.Module = "auth"
-	require.ErrorAs(t, storagetest.NewStore(t, p).Open(t.Context()), new(*storage.ForeignError))
+	require.ErrorAs(t, storagetest.NewStore(t, p).Open(t.Context()), new(*store.ForeignError))
 	require.Equal(t, "auth order_replaced_1 public", storagetest.AsAdmin(t, address, allSchemas))
 }
 
@@ -115,7 +117,7 @@ func TestRoleWithFewRights(t *testing.T) {
 	address := postgrestest.Database(t)
 	role, limited := newRole(t, address)
 	p := storagetest.NodeAt(t, limited)
-	var none *storage.NoSchemaError
+	var none *pg.NoSchemaError
 	require.ErrorAs(t, storagetest.NewStore(t, p).Open(t.Context()), &none)
 	require.Regexp(t, "^GRANT CREATE ON DATABASE test_.* TO "+role, none.Grant)
 
@@ -124,7 +126,7 @@ func TestRoleWithFewRights(t *testing.T) {
 	storagetest.OpenAndClose(t, storagetest.NodeAt(t, owners))
 	grant := func(p storage.Params) string {
 		t.Helper()
-		var denied *storage.GrantError
+		var denied *pg.GrantError
 		require.ErrorAs(t, storagetest.NewStore(t, p).Open(t.Context()), &denied)
 		storagetest.AsAdmin(t, address, append(strings.Split(denied.Grant, "; "), "SELECT 1")...)
 		return denied.Grant
@@ -174,7 +176,7 @@ func TestSchemaOfAnotherProgram(t *testing.T) {
 	storagetest.OpenAndClose(t, early)
 	storagetest.AsAdmin(t, address, `DROP TABLE "order".holon_programs`, "SELECT 1")
 	storagetest.OpenAndClose(t, of("shop"))
-	var other *storage.OtherProgramError
+	var other *pg.OtherProgramError
 	require.ErrorAs(t, storagetest.NewStore(t, of("blog")).Open(t.Context()), &other)
 	require.Equal(t, []string{"shop"}, other.Others)
 

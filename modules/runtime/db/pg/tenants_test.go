@@ -19,8 +19,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"holon/modules/runtime/db/pg"
+	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -62,7 +64,7 @@ func tenantParams(t testing.TB, address, schema string) storage.Params {
 
 type tenantStore struct {
 	sql     *sql.DB
-	queries *storage.Queries[storage.DBTX]
+	queries *storage.Queries[sqlconn.DBTX]
 }
 
 func openTenantStore(t testing.TB, p storage.Params) (tenantStore, error) {
@@ -70,7 +72,7 @@ func openTenantStore(t testing.TB, p storage.Params) (tenantStore, error) {
 	db, err := storage.New(p)
 	require.NoError(t, err)
 	s := tenantStore{sql: storage.SQL(db)}
-	s.queries = storage.Bind(db, func(ctx context.Context, c storage.DBTX) (storage.DBTX, error) {
+	s.queries = storage.Bind(db, func(ctx context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) {
 		_, err := c.PrepareContext(ctx, selectTenants) //nolint:sqlclosecheck // db closes it
 		return c, err
 	})
@@ -80,7 +82,7 @@ func openTenantStore(t testing.TB, p storage.Params) (tenantStore, error) {
 
 // readers has each way in which a module can send a query.
 func (s tenantStore) readers() map[string]func(ctx context.Context, query string) (string, error) {
-	read := func(ctx context.Context, on storage.DBTX, query string) (string, error) {
+	read := func(ctx context.Context, on sqlconn.DBTX, query string) (string, error) {
 		var value sql.NullString
 		err := on.QueryRowContext(ctx, query).Scan(&value)
 		return value.String, err
@@ -114,7 +116,7 @@ func (s tenantStore) readers() map[string]func(ctx context.Context, query string
 			return value, cmp.Or(err, tx.Rollback())
 		},
 		"by a bound read": func(ctx context.Context, query string) (value string, err error) {
-			err = s.queries.Read(ctx, func(ctx context.Context, q storage.DBTX) (err error) {
+			err = s.queries.Read(ctx, func(ctx context.Context, q sqlconn.DBTX) (err error) {
 				value, err = read(ctx, q, query)
 				return err
 			})
@@ -122,9 +124,9 @@ func (s tenantStore) readers() map[string]func(ctx context.Context, query string
 		},
 		"with the commit": func(ctx context.Context, query string) (string, error) {
 			var value sql.NullString
-			err := s.queries.Write(storagetest.Tenant.All(ctx), func(inTx context.Context, _ storage.DBTX) error {
+			err := s.queries.Write(storagetest.Tenant.All(ctx), func(inTx context.Context, _ sqlconn.DBTX) error {
 				scan := func(scan func(...any) error) error { return scan(&value) }
-				return storage.WithCommit(contract.WithEncodedValues(inTx, contract.EncodedValuesOf(ctx)), postgres.CommitStatement{SQL: query, Row: scan})
+				return storage.WithCommit(contract.WithEncodedValues(inTx, contract.EncodedValuesOf(ctx)), pgdriver.CommitStatement{SQL: query, Row: scan})
 			})
 			return value.String, err
 		},

@@ -14,19 +14,6 @@ type Session struct {
 	*sql.Conn
 }
 
-// CommitStatement is a statement that is sent together with the commit.
-type CommitStatement struct {
-	SQL  string
-	Args []any
-	// Row is called for each row of the result. It is nil for a statement that returns no rows.
-	Row func(scan func(into ...any) error) error
-	// Proof is an optional test statement, for the case that the response to the commit is lost. It must violate a unique index if the
-	// transaction was committed, and succeed otherwise. An INSERT of the same key is an example. Proven holds the arguments of the
-	// test statement.
-	Proof  string
-	Proven []any
-}
-
 // ErrRolledBack reports that the server turned a commit into a rollback, because an earlier statement had failed.
 var ErrRolledBack = pgdriver.ErrRolledBack
 

@@ -10,9 +10,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 )
 
 func TestCheck(t *testing.T) {
@@ -64,7 +65,7 @@ func TestRecordHomeKeepsTheFirstTime(t *testing.T) {
 	require.NoError(t, s.RecordHome(t.Context(), first, "b1"))
 	require.NoError(t, s.RecordHome(t.Context(), first.Add(time.Hour), "b2"))
 	require.NoError(t, s.RecordHome(t.Context(), first.Add(time.Hour), "b2"))
-	want := storage.Tenure{Since: first.Truncate(time.Microsecond), Marks: []string{"b1", "b2"}}
+	want := store.Tenure{Since: first.Truncate(time.Microsecond), Marks: []string{"b1", "b2"}}
 	require.Equal(t, want, s.Tenure())
 	id := s.StoreID()
 	require.NoError(t, s.Close(t.Context()))
@@ -93,14 +94,14 @@ func TestFileFromBeforeMarks(t *testing.T) {
 	id := s.StoreID()
 	require.NoError(t, s.Close(t.Context()))
 	path := filepath.Join(p.Dir, "order.db")
-	require.NoError(t, storage.Edit(t.Context(), path, "order", func(ctx context.Context, tx storage.DBTX) error {
+	require.NoError(t, sqlite.Edit(t.Context(), path, "order", func(ctx context.Context, tx sqlconn.DBTX) error {
 		_, err := tx.ExecContext(ctx, `DROP TABLE holon_marks`)
 		return err
 	}))
 
 	s = storagetest.OpenStore(t, p)
 	require.Equal(t, id, s.StoreID())
-	require.Equal(t, storage.Tenure{Since: since}, s.Tenure())
+	require.Equal(t, store.Tenure{Since: since}, s.Tenure())
 	require.NoError(t, s.RecordHome(t.Context(), since, "c"))
 	require.Equal(t, map[string]string{"a": "kept"}, s.All(t, t.Context()))
 	require.Equal(t, []string{"c"}, s.Tenure().Marks)

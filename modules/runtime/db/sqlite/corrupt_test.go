@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
@@ -51,7 +52,7 @@ func TestCorruptFileIsRefusedAndLeftAlone(t *testing.T) {
 
 			s := storagetest.NewStore(t, p)
 			err := s.Open(t.Context())
-			require.ErrorIs(t, err, storage.ErrCorrupt)
+			require.ErrorIs(t, err, store.ErrCorrupt)
 			require.ErrorContains(t, err, path)
 			require.Equal(t, bad, storagetest.MustRead(t, path))
 
@@ -78,7 +79,7 @@ func TestJournalWithoutItsFile(t *testing.T) {
 			path := filepath.Join(p.Dir, "order.db")
 			journal := storagetest.MustRead(t, path+"-wal")
 			require.NoError(t, spoil(path))
-			require.ErrorIs(t, storagetest.NewStore(t, p).Open(t.Context()), storage.ErrCorrupt)
+			require.ErrorIs(t, storagetest.NewStore(t, p).Open(t.Context()), store.ErrCorrupt)
 			require.Equal(t, journal, storagetest.MustRead(t, path+"-wal"), "what was committed is still there")
 		})
 	}
@@ -97,13 +98,13 @@ func TestCorruptionFoundLater(t *testing.T) {
 		_, err := q.All(ctx)
 		return err
 	})
-	require.ErrorIs(t, err, storage.ErrCorrupt)
+	require.ErrorIs(t, err, store.ErrCorrupt)
 	require.ErrorContains(t, err, path)
 	ran := false
 	err = s.Write(t.Context(), func(context.Context, *storagetest.Notes) error { ran = true; return nil })
-	require.ErrorIs(t, err, storage.ErrCorrupt, "no more writes to a damaged file")
+	require.ErrorIs(t, err, store.ErrCorrupt, "no more writes to a damaged file")
 	require.False(t, ran)
-	require.ErrorIs(t, s.Check(t.Context()), storage.ErrCorrupt)
+	require.ErrorIs(t, s.Check(t.Context()), store.ErrCorrupt)
 }
 
 // A crash while the file was being made can leave a rollback journal, which only a connection that writes may play

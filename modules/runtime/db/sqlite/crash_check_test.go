@@ -14,6 +14,7 @@ import (
 
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -84,7 +85,7 @@ func TestDamageAfterAnUncleanStop(t *testing.T) {
 			require.NoError(t, os.WriteFile(path, bad, 0o600))
 			s := storagetest.NewStore(t, p)
 			err := s.Open(t.Context())
-			require.ErrorIs(t, err, storage.ErrCorrupt)
+			require.ErrorIs(t, err, store.ErrCorrupt)
 			require.ErrorContains(t, err, path)
 			require.Equal(t, bad, storagetest.MustRead(t, path))
 			require.Equal(t, journal, storagetest.MustRead(t, path+"-wal"))

@@ -12,7 +12,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
@@ -27,7 +30,7 @@ func openTwoStores(t *testing.T) (a, b storagetest.Store) {
 	return a, storagetest.OpenStore(t, p)
 }
 
-func cut(t *testing.T, ctx context.Context, stores ...storagetest.Store) (*storage.Cut, error) {
+func cut(t *testing.T, ctx context.Context, stores ...storagetest.Store) (*sqlite.Cut, error) {
 	t.Helper()
 	var dbs []*storage.DB
 	for _, s := range stores {
@@ -51,14 +54,14 @@ func TestCutSeesNothingLater(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "copy.db")
 	require.NoError(t, c.Snapshots[0].Copy(t.Context(), path, nil))
 	require.NoFileExists(t, path+"-wal")
-	copied, err := storage.Examine(t.Context(), path, "order")
+	copied, err := sqlite.Examine(t.Context(), path, "order")
 	require.NoError(t, err)
-	require.Equal(t, storage.Contents{
+	require.Equal(t, sqlite.Contents{
 		StoreID: a.StoreID(), Schema: map[string]int64{"order": 1},
 		Rows: map[string]int64{"goose_db_version": 2, "holon_marks": 0, "holon_migrations": 1, "holon_needs": 1, "holon_store": 1, "notes": 1, "tags": 0},
 	}, copied)
-	_, err = storage.Examine(t.Context(), path, "user")
-	var foreign *storage.ForeignError
+	_, err = sqlite.Examine(t.Context(), path, "user")
+	var foreign *store.ForeignError
 	require.ErrorAs(t, err, &foreign)
 }
 
@@ -225,7 +228,7 @@ func TestCutIsOneInstant(t *testing.T) {
 	}
 	first, second, third := stores[0], stores[1], stores[2]
 	release := second.BlockWriter(t)
-	var c *storage.Cut
+	var c *sqlite.Cut
 	cuts := make(chan error, 1)
 	go func() {
 		var err error
@@ -255,7 +258,7 @@ func TestCutIsOneInstant(t *testing.T) {
 	require.NoError(t, <-written)
 	for _, s := range c.Snapshots {
 		var n int
-		require.NoError(t, s.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+		require.NoError(t, s.Read(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 			return db.QueryRowContext(ctx, `SELECT count(*) FROM notes`).Scan(&n)
 		}))
 		require.Zero(t, n, s.Module())

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
@@ -56,7 +57,7 @@ var bareChildren = map[string]func(ctx context.Context) error{
 	},
 	"restore": func(ctx context.Context) error {
 		done, err := backup.Restore(ctx, backup.RestoreParams{From: "/backup", DataDir: "/data",
-			Prepare: func(ctx context.Context, _ string, db storage.DBTX) (map[string]int64, error) {
+			Prepare: func(ctx context.Context, _ string, db sqlconn.DBTX) (map[string]int64, error) {
 				return eventlog.PrepareRestoredLog(ctx, db, time.Now())
 			},
 		})
@@ -88,10 +89,10 @@ func TestEmptyRoot(t *testing.T) {
 		db, err := storage.New(storagetest.Params(t.TempDir()))
 		require.NoError(t, err)
 		eventlog.New(db)
-		fill := storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
+		fill := storage.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
 		require.NoError(t, db.Open(t.Context()))
 		defer func() { require.NoError(t, db.Close(t.Context())) }()
-		require.NoError(t, fill.Write(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+		require.NoError(t, fill.Write(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 			for _, insert := range []string{
 				`INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
 					SELECT printf('%032d', i), 'order.created', i, 1, 1, i, '', '', 'user', x'00' FROM n`,

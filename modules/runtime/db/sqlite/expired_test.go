@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
@@ -70,7 +71,7 @@ func logOn(t *testing.T, disk string) (*storage.DB, *eventlog.Log, func() error)
 	db, err := storage.New(storagetest.Params(filepath.Join(disk, "data")))
 	require.NoError(t, err)
 	log := eventlog.New(db)
-	writes := storage.Bind(db, func(context.Context, storage.DBTX) (struct{}, error) { return struct{}{}, nil })
+	writes := storage.Bind(db, func(context.Context, sqlconn.DBTX) (struct{}, error) { return struct{}{}, nil })
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	return db, log, func() error {

@@ -266,7 +266,11 @@ const (
 	spillPrefix = "etilqs_"
 )
 
-// SpillTo makes all SQLite databases of this process keep their temporary files in dir, which must exist. storage.SpillTo has the details.
+// SpillTo makes all SQLite databases of this process keep their temporary files in dir, which must exist. SQLite needs such files for
+// large sorts, and to undo large statements. By default it uses a system folder, which a container may lack. The last call applies to
+// the whole process.
+//
+// SQLite unlinks a temporary file right after creating it. SpillTo removes any file that a crash has left between these two steps.
 func SpillTo(ctx context.Context, dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

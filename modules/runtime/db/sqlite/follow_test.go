@@ -16,17 +16,19 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 
 // mirror is a copy of a database file that is built only from a follower's changes.
 type mirror struct {
-	*storage.Follower
+	*sqlite.Follower
 	content []byte
-	last    storage.Changes
+	last    sqlite.Changes
 }
 
 func follow(t *testing.T, s storagetest.Store, closed string) *mirror {
@@ -37,7 +39,7 @@ func follow(t *testing.T, s storagetest.Store, closed string) *mirror {
 	return &mirror{Follower: f}
 }
 
-func (m *mirror) apply(c storage.Changes) error {
+func (m *mirror) apply(c sqlite.Changes) error {
 	size := int(c.Pages) * c.PageSize
 	m.content, m.last = append(m.content, make([]byte, max(size-len(m.content), 0))...)[:size], c
 	return c.Each(func(number uint32, page []byte) error {
@@ -48,7 +50,7 @@ func (m *mirror) apply(c storage.Changes) error {
 
 func (m *mirror) catchUp(t *testing.T, limit int64) {
 	t.Helper()
-	require.NoError(t, storage.ReadChanges(t.Context(), []*storage.Follower{m.Follower}, limit, func(c []storage.Changes) error { return m.apply(c[0]) }))
+	require.NoError(t, sqlite.ReadChanges(t.Context(), []*sqlite.Follower{m.Follower}, limit, func(c []sqlite.Changes) error { return m.apply(c[0]) }))
 }
 
 // requireSame closes the store, and compares its file with the mirror.
@@ -57,16 +59,16 @@ func (m *mirror) requireSame(t *testing.T, s storagetest.Store) {
 	require.NoError(t, s.Close(t.Context()))
 	m.catchUp(t, 0)
 	require.NotEmpty(t, m.last.Closed)
-	file, err := os.ReadFile(filepath.Join(s.Dir(), storage.FileOf(s.Module())))
+	file, err := os.ReadFile(filepath.Join(s.Dir(), store.FileOf(s.Module())))
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(file, m.content), "the file has %d bytes, and the mirror %d", len(file), len(m.content))
 }
 
 func (m *mirror) count(t *testing.T, module string) (n int) {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), storage.FileOf(module))
+	path := filepath.Join(t.TempDir(), store.FileOf(module))
 	require.NoError(t, os.WriteFile(path, m.content, 0o600))
-	require.NoError(t, storage.View(t.Context(), path, module, func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, sqlite.View(t.Context(), path, module, func(ctx context.Context, db sqlconn.DBTX) error {
 		return db.QueryRowContext(ctx, "SELECT count(*) FROM notes").Scan(&n)
 	}))
 	return n
@@ -98,7 +100,7 @@ func TestFollowerMissesNoPage(t *testing.T) {
 		case 3:
 			whole.catchUp(t, 0)
 		case 4:
-			require.ErrorIs(t, storage.ReadChanges(t.Context(), []*storage.Follower{whole.Follower}, 0, func([]storage.Changes) error { return undone }), undone)
+			require.ErrorIs(t, sqlite.ReadChanges(t.Context(), []*sqlite.Follower{whole.Follower}, 0, func([]sqlite.Changes) error { return undone }), undone)
 		default:
 			require.NoError(t, s.Insert(t.Context(), name, "small"))
 		}
@@ -122,7 +124,7 @@ func TestFollowerReportsPendingChanges(t *testing.T) {
 	require.NoError(t, s.Insert(t.Context(), "a", "one"))
 	waiting, since = m.Pending()
 	require.EqualValues(t, 2*4096, waiting, "a page of the table and one of its index")
-	require.NoError(t, storage.ReadChanges(t.Context(), []*storage.Follower{m.Follower}, 0, func(c []storage.Changes) error {
+	require.NoError(t, sqlite.ReadChanges(t.Context(), []*sqlite.Follower{m.Follower}, 0, func(c []sqlite.Changes) error {
 		require.NoError(t, s.Insert(t.Context(), "b", "two"), "writes go on")
 		_, still := m.Pending()
 		require.Equal(t, since, still, "what is being read still waits")
@@ -183,7 +185,7 @@ func TestChangesOfSeveralStoresHaveOneInstant(t *testing.T) {
 	effect := storagetest.OpenStore(t, p)
 	causes, effects := follow(t, cause, ""), follow(t, effect, "")
 	read := func() error {
-		return storage.ReadChanges(t.Context(), []*storage.Follower{effects.Follower, causes.Follower}, 0, func(c []storage.Changes) error {
+		return sqlite.ReadChanges(t.Context(), []*sqlite.Follower{effects.Follower, causes.Follower}, 0, func(c []sqlite.Changes) error {
 			return errors.Join(effects.apply(c[0]), causes.apply(c[1]))
 		})
 	}
@@ -215,7 +217,7 @@ func TestCloseKeepsOnlySoManyChanges(t *testing.T) {
 		require.NoError(t, s.Insert(t.Context(), fmt.Sprint(i), strings.Repeat("x", 1<<20)))
 	}
 	closed := make(chan error, 1)
-	err := storage.ReadChanges(t.Context(), []*storage.Follower{m.Follower}, 0, func(c []storage.Changes) error {
+	err := sqlite.ReadChanges(t.Context(), []*sqlite.Follower{m.Follower}, 0, func(c []sqlite.Changes) error {
 		go func() { closed <- s.Close(t.Context()) }()
 		for {
 			if err := c[0].Each(func(uint32, []byte) error { return nil }); err != nil {
@@ -225,7 +227,7 @@ func TestCloseKeepsOnlySoManyChanges(t *testing.T) {
 	})
 	require.Equal(t, status.Unavailable, status.CodeOf(err), "a large read gives way: %v", err)
 	require.NoError(t, <-closed)
-	require.ErrorIs(t, storage.ReadChanges(t.Context(), []*storage.Follower{m.Follower}, 0, nil), storage.ErrChangesLost)
+	require.ErrorIs(t, sqlite.ReadChanges(t.Context(), []*sqlite.Follower{m.Follower}, 0, nil), sqlite.ErrChangesLost)
 }
 
 // TestLargeReadGivesWayToARestart restarts the module user during a large read of the changes of order.
@@ -237,17 +239,17 @@ func TestLargeReadGivesWayToARestart(t *testing.T) {
 	require.NoError(t, order.Insert(t.Context(), "large", strings.Repeat("x", 17<<20)))
 	p.Module = "user"
 	user := storagetest.OpenStore(t, p)
-	followers := []*storage.Follower{follow(t, order, "").Follower, follow(t, user, "").Follower}
+	followers := []*sqlite.Follower{follow(t, order, "").Follower, follow(t, user, "").Follower}
 	require.NoError(t, user.Close(t.Context()))
 	user = storagetest.OpenStore(t, p)
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	continued := make(chan error, 1)
-	err := storage.ReadChanges(ctx, followers, 0, func(c []storage.Changes) error {
+	err := sqlite.ReadChanges(ctx, followers, 0, func(c []sqlite.Changes) error {
 		each := func() error { return c[0].Each(func(uint32, []byte) error { return nil }) }
 		require.NoError(t, each(), "a store that is closed waits for nothing")
-		go func() { continued <- followers[1].Continue(t.Context(), user.DB) }()
+		go func() { continued <- user.DB.ContinueFollowing(t.Context(), followers[1]) }()
 		for {
 			if err := each(); err != nil {
 				return err

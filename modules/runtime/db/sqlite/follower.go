@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// maxBytesKeptAtClose limits the memory for changed pages that a storage.Follower has not read when its database closes. The Follower
+	// maxBytesKeptAtClose limits the memory for changed pages that a Follower has not read when its database closes. The Follower
 	// copies those pages into memory, so that a backup can still get them.
 	maxBytesKeptAtClose = 64 << 20
 	// pagesPerQuery is how many pages one query reads.
@@ -32,13 +32,13 @@ const (
 	followerCacheSize sqlitefile.CacheSize = 512 << 10
 )
 
-// ErrChangesLost reports that some changed pages of a database can no longer be read. The database was closed before its storage.Follower
+// ErrChangesLost reports that some changed pages of a database can no longer be read. The database was closed before its Follower
 // could read or save them.
 var ErrChangesLost = errors.New("the store was closed before its last changes were read")
 
 var errFollowerClosed = errors.New("the follower is closed")
 
-// Follower tracks which pages of a module's SQLite file have changed since storage.ReadChanges last read them. holon uses it for the
+// Follower tracks which pages of a module's SQLite file have changed since ReadChanges last read them. holon uses it for the
 // continuous backup, and to move a module to another node. It needs one bit for each page, no matter how long the pages stay unread.
 type Follower struct {
 	module   string
@@ -261,7 +261,7 @@ func (f *Follower) loadUnreadPages(ctx context.Context) (err error) {
 	return nil
 }
 
-// followerSet lists the trackers of changed pages (storage.Follower) that are attached to one open SQLite file.
+// followerSet lists the trackers of changed pages (Follower) that are attached to one open SQLite file.
 type followerSet struct {
 	tail *wal.Tail
 	// followers is guarded by the lock of the field tail. Holding that lock also blocks commits.
@@ -285,7 +285,7 @@ func (s *followerSet) remove(f *Follower) {
 }
 
 // detachForClose keeps the changed pages readable after the database has closed. It is called after the last transaction. Each
-// storage.Follower first copies its unread pages into memory. detachForClose then runs checkpoint, and gives each Follower the fingerprint
+// Follower first copies its unread pages into memory. detachForClose then runs checkpoint, and gives each Follower the fingerprint
 // of the final file.
 func (s *followerSet) detachForClose(ctx context.Context, checkpoint func(context.Context)) {
 	s.tail.Lock()
@@ -335,7 +335,14 @@ const (
 	initialCommitWait = 20 * time.Millisecond
 )
 
-// ReadChanges reads the changed pages of several SQLite databases, all as of one instant. storage.ReadChanges has the rules.
+// ReadChanges reads the changed pages of several SQLite databases, all as of one instant. It passes them to the callback read, as one
+// [Changes] for each follower, in the same order. If the callback fails, the pages still count as changed. If maxBytes is above 0,
+// each follower yields at most that many bytes, or one page if that is more. The next call continues after them.
+//
+// The callback must not wait for the network. While it runs, the write-ahead logs grow and the databases cannot close.
+//
+// Errors: ErrChangesLost; Unavailable if a database closes or restarts during a large read; ErrCorrupt; and the errors of read and
+// ctx.
 func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, read func([]Changes) error) (err error) {
 	sorted := slices.SortedFunc(slices.Values(followers), func(a, b *Follower) int { return cmp.Compare(a.module, b.module) })
 	r := changedPagesReader{followers: followers, limit: maxBytes}

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 	"holon/transport/status"
 )
 
@@ -132,6 +132,6 @@ func TestStats(t *testing.T) {
 
 	require.NoError(t, os.Truncate(path, 5000))
 	s = storagetest.NewStore(t, p)
-	require.ErrorIs(t, s.Open(t.Context()), storage.ErrCorrupt)
+	require.ErrorIs(t, s.Open(t.Context()), store.ErrCorrupt)
 	require.Contains(t, s.Stats().Corrupt, path)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
@@ -38,7 +39,7 @@ func TestLinkedFileAfterAnUncleanStop(t *testing.T) {
 	clear(bad[len(bad)/2:])
 	require.NoError(t, os.WriteFile(path, bad, 0o600))
 	p := linkedStore(t, path)
-	require.ErrorIs(t, storagetest.NewStore(t, p).Open(t.Context()), storage.ErrCorrupt, "it was looked at")
+	require.ErrorIs(t, storagetest.NewStore(t, p).Open(t.Context()), store.ErrCorrupt, "it was looked at")
 	require.Equal(t, bad, storagetest.MustRead(t, path))
 	require.NoError(t, os.WriteFile(path, whole, 0o600))
 	require.Contains(t, storagetest.OpenStore(t, p).All(t, t.Context()), "journalled")
@@ -54,7 +55,7 @@ func TestLinkedJournalWithoutItsFile(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.Symlink(to, filepath.Join(relative.Dir, "order.db")))
 	for _, p := range []storage.Params{linkedStore(t, path), relative} {
-		require.ErrorIs(t, storagetest.NewStore(t, p).Open(t.Context()), storage.ErrCorrupt)
+		require.ErrorIs(t, storagetest.NewStore(t, p).Open(t.Context()), store.ErrCorrupt)
 		require.Equal(t, journal, storagetest.MustRead(t, path+"-wal"))
 	}
 }

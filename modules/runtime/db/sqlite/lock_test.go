@@ -13,21 +13,21 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/disk"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 )
 
 func TestLockNamesItsHolder(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "node.lock")
-	owner := storage.Owner{PID: 4711, Host: "box", Node: "box-order", Started: time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC)}
-	held, err := storage.Acquire(path, owner)
+	owner := disk.Owner{PID: 4711, Host: "box", Node: "box-order", Started: time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC)}
+	held, err := disk.Acquire(path, owner)
 	require.NoError(t, err)
 
-	_, err = storage.Acquire(path, storage.ThisProcess("second"))
-	var locked *storage.LockedError
+	_, err = disk.Acquire(path, disk.ThisProcess("second"))
+	var locked *disk.LockedError
 	require.ErrorAs(t, err, &locked)
-	require.Equal(t, &storage.LockedError{Path: path, Owner: owner}, locked)
+	require.Equal(t, &disk.LockedError{Path: path, Owner: owner}, locked)
 	require.EqualError(t, err, path+" is locked by process 4711 on host box (node box-order) since 2026-05-04T03:02:01Z")
 
 	info, err := os.Stat(path)
@@ -36,7 +36,7 @@ func TestLockNamesItsHolder(t *testing.T) {
 
 	require.NoError(t, held.Release())
 	require.NoError(t, held.Release())
-	again, err := storage.Acquire(path, owner)
+	again, err := disk.Acquire(path, owner)
 	require.NoError(t, err)
 	require.NoError(t, again.Release())
 }
@@ -50,12 +50,12 @@ func TestLockWithUnreadableText(t *testing.T) {
 			t.Parallel()
 			path := filepath.Join(t.TempDir(), "node.lock")
 			require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
-			held, err := storage.Acquire(path, storage.ThisProcess(""))
+			held, err := disk.Acquire(path, disk.ThisProcess(""))
 			require.NoError(t, err)
 			require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 
-			_, err = storage.Acquire(path, storage.ThisProcess(""))
-			var locked *storage.LockedError
+			_, err = disk.Acquire(path, disk.ThisProcess(""))
+			var locked *disk.LockedError
 			require.ErrorAs(t, err, &locked)
 			require.Zero(t, locked.Owner)
 			require.ErrorContains(t, err, "another process")
@@ -66,7 +66,7 @@ func TestLockWithUnreadableText(t *testing.T) {
 
 func TestLockInAMissingDir(t *testing.T) {
 	t.Parallel()
-	_, err := storage.Acquire(filepath.Join(t.TempDir(), "no", "such.lock"), storage.Owner{})
+	_, err := disk.Acquire(filepath.Join(t.TempDir(), "no", "such.lock"), disk.Owner{})
 	require.ErrorIs(t, err, os.ErrNotExist)
 }
 
@@ -77,7 +77,7 @@ func TestSecondProcessIsRefused(t *testing.T) {
 
 	s := storagetest.NewStore(t, storagetest.Params(dir))
 	err := s.Open(t.Context())
-	var locked *storage.LockedError
+	var locked *disk.LockedError
 	require.ErrorAs(t, err, &locked)
 	require.Equal(t, c.Process.Pid, locked.Owner.PID)
 	require.ErrorContains(t, err, strconv.Itoa(c.Process.Pid))
@@ -95,7 +95,7 @@ func TestLockFollowsItsPath(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node.lock")
 	target := path + ".target"
 	require.NoError(t, os.Symlink(target, path))
-	_, err := storage.Acquire(path, storage.Owner{})
+	_, err := disk.Acquire(path, disk.Owner{})
 	require.ErrorIs(t, err, syscall.ELOOP, "not through a link")
 	require.NoFileExists(t, target)
 	require.NoError(t, os.Remove(path))
@@ -105,7 +105,7 @@ func TestLockFollowsItsPath(t *testing.T) {
 	for range 8 {
 		callers.Go(func() {
 			for range 200 {
-				l, err := storage.Acquire(path, storage.Owner{})
+				l, err := disk.Acquire(path, disk.Owner{})
 				if err != nil {
 					continue
 				}

@@ -27,24 +27,29 @@ func newOfflineEngine(dataDir, module string) *Engine {
 	return New(engine.NewParts(engine.Config{Module: module, Dir: dataDir, Log: slog.New(slog.DiscardHandler)}))
 }
 
-// Peek runs fn with a read-only connection to a module's SQLite file, and sees everything that was committed. storage.Peek has the details.
+// Peek runs fn with a read-only connection to a module's SQLite file, and sees everything that was committed. A node may have the file
+// open, or may have been killed.
+//
+// Errors: fs.ErrNotExist if the data dir has no such file, *ForeignError, *OtherStoreError, *CorruptError, and the errors of fn and
+// ctx.
 func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, sqlconn.DBTX) error) error {
 	e := newOfflineEngine(dataDir, module)
 	return e.file.withReadOnlyPool(ctx, func(ctx context.Context, db *sql.DB) error { return fn(ctx, db) })
 }
 
-// ViewLocked runs fn with a read-only connection to a module's SQLite file. storage.ViewLocked has the details.
+// ViewLocked runs fn with a read-only connection to a module's SQLite file. fn also sees the commits in the write-ahead log. Unlike
+// [Peek], ViewLocked checks neither the database's ID nor its module. The caller must hold the module's file lock.
 func ViewLocked(ctx context.Context, dataDir, module string, fn func(context.Context, sqlconn.DBTX) error) error {
 	e := newOfflineEngine(dataDir, module)
 	return withFile(e.file.readOnlyDSN(), e.file.path, module, func(db *sql.DB) error { return fn(ctx, db) })
 }
 
-// View runs fn with a read-only connection to the SQLite file at path. storage.View has the details.
+// View runs fn with a read-only connection to the SQLite file at path. The file must not be open elsewhere, and must have no journal.
 func View(ctx context.Context, path, module string, fn func(context.Context, sqlconn.DBTX) error) error {
 	return withFile(sqlitefile.ImmutableDSN(path), path, module, func(db *sql.DB) error { return fn(ctx, db) })
 }
 
-// StoreIDOf returns the ID of the module's database in the SQLite file at path.
+// StoreIDOf returns the ID of the module's database in the SQLite file at path, which must be as for [View]. It is holon's machinery.
 func StoreIDOf(ctx context.Context, path, module string) (storeID string, err error) {
 	err = View(ctx, path, module, func(ctx context.Context, db sqlconn.DBTX) error {
 		return db.QueryRowContext(ctx, `SELECT store_id FROM holon_store`).Scan(&storeID)
@@ -52,8 +57,10 @@ func StoreIDOf(ctx context.Context, path, module string) (storeID string, err er
 	return storeID, err
 }
 
-// Examine checks a whole SQLite file for damage and for violated foreign keys, and returns a summary of its contents. storage.Examine has
-// the details.
+// Examine checks a whole SQLite file for damage and for violated foreign keys, and returns a summary of its contents. The file,
+// usually a copy, must not be open elsewhere and must have no journal. Examine writes nothing and reads no other file.
+//
+// Errors: *CorruptError, *ForeignError if the file is not the module's, and errors of ctx and the file system.
 func Examine(ctx context.Context, path, module string) (c Contents, err error) {
 	err = withFile(sqlitefile.ImmutableDSN(path), path, module, func(db *sql.DB) (err error) {
 		if err := sqlitefile.FindDamage(ctx, db, "integrity_check"); err != nil {
@@ -68,8 +75,8 @@ func Examine(ctx context.Context, path, module string) (c Contents, err error) {
 	return c, err
 }
 
-// Edit runs fn in one transaction on the SQLite file at path, which must not be open elsewhere and must have no journal. storage.Edit has
-// the details.
+// Edit runs fn in one transaction on the SQLite file at path, which must not be open elsewhere and must have no journal. If Edit
+// returns nil, the changes are on disk. Otherwise none of them are.
 func Edit(ctx context.Context, path, module string, fn func(context.Context, sqlconn.DBTX) error) error {
 	dsn := sqlitefile.DSN(path, url.Values{"mode": {"rw"}, "_txlock": {"immediate"}, "_synchronous": {"FULL"}, "_foreign_keys": {"1"}})
 	return withFile(dsn, path, module, func(db *sql.DB) error {
@@ -82,7 +89,9 @@ func Edit(ctx context.Context, path, module string, fn func(context.Context, sql
 	})
 }
 
-// Fill runs fn to copy data into a module's new SQLite file. storage.Fill has the details.
+// Fill runs fn to copy data into a module's new SQLite file. The file gets storeID, the ID of the original database. The file must not
+// be open elsewhere. Fill does not check foreign keys: call [Examine] afterwards. If Fill returns nil, the file is on disk. Otherwise
+// the file is unusable.
 func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.Context, sqlconn.DBTX) error) (err error) {
 	path := store.DatabasePath(dataDir, module)
 	dsn := sqlitefile.DSN(path, url.Values{
@@ -108,7 +117,8 @@ func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// AssignNewID makes the copy of an SQLite database independent of its original. storage.AssignNewID has the details.
+// AssignNewID makes the copy of an SQLite database independent of its original. It gives the copy a new ID, and returns that ID. It
+// also deletes the copied record of when the original has served as the module's live database.
 func AssignNewID(ctx context.Context, path, module string, tx sqlconn.DBTX) (storeID string, err error) {
 	old, err := requireIdentity(ctx, tx, path, module)
 	switch {
@@ -135,7 +145,11 @@ type Compacted struct {
 	After  int64  `json:"after_bytes"`
 }
 
-// Compact rewrites a module's SQLite file without its free pages. storage.Compact has the details.
+// Compact rewrites a module's SQLite file without its free pages. It also enables automatic shrinking, which the files of early
+// releases lack. While it runs, the disk needs space for two copies of the module's data. A crash leaves the file unchanged.
+//
+// Errors: *LockedError if a node has the module open, *UnfinishedRestoreError, *ForeignError, *CorruptError, StorageFull, and errors
+// of ctx and the file system.
 func Compact(ctx context.Context, dataDir, module string) (c Compacted, err error) {
 	e := newOfflineEngine(dataDir, module)
 	f := e.file

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
@@ -93,9 +94,9 @@ func TestFileOfAnotherModule(t *testing.T) {
 	p := storagetest.Params(dir)
 	p.Module = "user"
 	err := storagetest.NewStore(t, p).Open(t.Context())
-	var foreign *storage.ForeignError
+	var foreign *store.ForeignError
 	require.ErrorAs(t, err, &foreign)
-	require.Equal(t, &storage.ForeignError{Path: path, Module: "user", Owner: "order"}, foreign)
+	require.Equal(t, &store.ForeignError{Path: path, Module: "user", Owner: "order"}, foreign)
 	require.ErrorContains(t, err, "store of module order, not of module user")
 	require.Equal(t, before, storagetest.MustRead(t, path))
 }
@@ -107,7 +108,7 @@ func TestFileOfAnotherProgram(t *testing.T) {
 	makeFile(t, path, "CREATE TABLE bookmarks (url TEXT)")
 	before := storagetest.MustRead(t, path)
 	err := storagetest.NewStore(t, storagetest.Params(dir)).Open(t.Context())
-	var foreign *storage.ForeignError
+	var foreign *store.ForeignError
 	require.ErrorAs(t, err, &foreign)
 	require.ErrorContains(t, err, "some other program")
 	require.Equal(t, before, storagetest.MustRead(t, path))

@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/disk"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 )
 
 // logHook calls a function when a line with a message is logged.
@@ -77,7 +77,7 @@ func TestClaim(t *testing.T) {
 	s := storagetest.NewStore(t, p)
 	require.NoError(t, s.Claim(t.Context()))
 	err := storagetest.NewStore(t, p).Claim(t.Context())
-	require.ErrorAs(t, err, new(*storage.LockedError))
+	require.ErrorAs(t, err, new(*disk.LockedError))
 	require.NoError(t, s.Close(t.Context()), "of one that was claimed and not opened")
 	s = storagetest.NewStore(t, p)
 	require.NoError(t, s.Claim(t.Context()))

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/disk"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
 	"holon/transport/status"
@@ -90,10 +91,10 @@ func mountShare(t *testing.T, locks bool) (dir string, full *atomic.Bool) {
 func TestBackupToAShareWithoutLocks(t *testing.T) {
 	t.Parallel()
 	dir, _ := mountShare(t, true)
-	_, err := storage.Acquire(filepath.Join(dir, "lock"), storage.ThisProcess(""))
+	_, err := disk.Acquire(filepath.Join(dir, "lock"), disk.ThisProcess(""))
 	require.ErrorIs(t, err, syscall.ENOLCK)
-	require.Equal(t, "FUSE", storage.NetworkOf(filepath.Join(dir, "not", "there")))
-	require.Empty(t, storage.NetworkOf("/proc"))
+	require.Equal(t, "FUSE", disk.NetworkOf(filepath.Join(dir, "not", "there")))
+	require.Empty(t, disk.NetworkOf("/proc"))
 
 	s := storagetest.OpenStore(t, storagetest.Params(t.TempDir()))
 	require.NoError(t, s.Insert(t.Context(), "a", "1"))

@@ -22,7 +22,8 @@ import (
 // meanwhile.
 const pauseTimeout = 2 * time.Second
 
-// Cut is a set of snapshots of several files, all taken at the same instant. storage.Cut has the details.
+// Cut is a set of snapshots of several SQLite databases, all taken at the same instant. So it is consistent across modules: if it
+// contains the effect of a commit in another database, it also contains that commit.
 type Cut struct {
 	At        time.Time
 	Held      time.Duration
@@ -205,7 +206,13 @@ const (
 	stepsPerCopySync = 32
 )
 
-// Copy writes the snapshot to a new file at path. storage.Snapshot.Copy has the details.
+// Copy writes the snapshot to a new file at path. The file needs no journal, and is on disk when Copy returns. After an error the
+// caller must remove the partial file.
+//
+// After each MiB, Copy calls progress with the bytes copied and the total. progress may be nil. An error from progress ends the copy.
+//
+// A shutdown must not wait for a copy. So Copy fails with Unavailable if any database from the same storage.TakeCut begins to close. That
+// database would otherwise wait until all the snapshots are closed.
 func (s *Snapshot) Copy(ctx context.Context, path string, progress func(done, total int64) error) error {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

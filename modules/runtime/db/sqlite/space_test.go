@@ -10,9 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/disk"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -52,8 +53,8 @@ func TestCompact(t *testing.T) {
 	require.NoError(t, s.Insert(t.Context(), "kept", "1"))
 	s.Fill(t, "", 60)
 	s.Clear(t)
-	_, err = storage.Compact(t.Context(), p.Dir, "order")
-	var locked *storage.LockedError
+	_, err = sqlite.Compact(t.Context(), p.Dir, "order")
+	var locked *disk.LockedError
 	require.ErrorAs(t, err, &locked)
 	require.NoError(t, s.Close(t.Context()))
 	id := s.StoreID()
@@ -63,7 +64,7 @@ func TestCompact(t *testing.T) {
 	require.Greater(t, s.Reusable(), int64(50<<20), "known before the first write")
 	require.NoError(t, s.Close(t.Context()))
 
-	done, err := storage.Compact(t.Context(), p.Dir, "order")
+	done, err := sqlite.Compact(t.Context(), p.Dir, "order")
 	require.NoError(t, err)
 	require.Greater(t, done.Before, int64(60<<20))
 	require.Less(t, done.After, int64(1<<20))
@@ -76,18 +77,18 @@ func TestCompact(t *testing.T) {
 func TestCompactRefuses(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	_, err := storage.Compact(t.Context(), dir, "order")
+	_, err := sqlite.Compact(t.Context(), dir, "order")
 	require.ErrorIs(t, err, os.ErrNotExist)
 	p, path := filledStore(t)
 	whole := storagetest.MustRead(t, path)
 	require.NoError(t, os.Rename(path, filepath.Join(p.Dir, "user.db")))
-	_, err = storage.Compact(t.Context(), p.Dir, "user")
-	var foreign *storage.ForeignError
+	_, err = sqlite.Compact(t.Context(), p.Dir, "user")
+	var foreign *store.ForeignError
 	require.ErrorAs(t, err, &foreign)
 	require.Equal(t, "order", foreign.Owner)
 	require.Equal(t, whole, storagetest.MustRead(t, filepath.Join(p.Dir, "user.db")))
 
 	require.NoError(t, os.WriteFile(path, whole[:len(whole)-4096], 0o600))
-	_, err = storage.Compact(t.Context(), p.Dir, "order")
-	require.ErrorIs(t, err, storage.ErrCorrupt)
+	_, err = sqlite.Compact(t.Context(), p.Dir, "order")
+	require.ErrorIs(t, err, store.ErrCorrupt)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -77,9 +78,9 @@ func requireOutcome(t *testing.T, p storage.Params, id, want string) {
 	before := contents(t, p.Dir)
 	s := storagetest.NewStore(t, p)
 	err := s.Open(t.Context())
-	var lost *storage.LostStoreError
-	var other *storage.OtherStoreError
-	var corrupt *storage.CorruptError
+	var lost *store.LostStoreError
+	var other *store.OtherStoreError
+	var corrupt *store.CorruptError
 	switch want {
 	case opens, anew, taken:
 		require.NoError(t, err)
@@ -103,7 +104,7 @@ func requireOutcome(t *testing.T, p storage.Params, id, want string) {
 		require.ErrorAs(t, err, &corrupt)
 		require.Equal(t, []string{"order", path}, []string{corrupt.Module, corrupt.Path})
 	}
-	require.ErrorIs(t, err, storage.ErrCorrupt)
+	require.ErrorIs(t, err, store.ErrCorrupt)
 	require.ErrorContains(t, err, path)
 	require.NotEmpty(t, s.Stats().Corrupt)
 	require.Equal(t, before, contents(t, p.Dir), "nothing is made and nothing is touched")
@@ -117,14 +118,14 @@ func TestLostStoreWithItsJournal(t *testing.T) {
 	whole := storagetest.MustRead(t, path)
 	require.NoError(t, os.Rename(path, path+".aside"))
 	require.NoError(t, os.WriteFile(path+"-wal", []byte("journal"), 0o600))
-	var lost *storage.LostStoreError
+	var lost *store.LostStoreError
 	require.ErrorAs(t, storagetest.NewStore(t, p).Open(t.Context()), &lost)
 	require.True(t, lost.Journal)
 	require.ErrorContains(t, lost, "beside its journal")
 	anyStore := p
 	anyStore.NewStore = true
 	err := storagetest.NewStore(t, anyStore).Open(t.Context())
-	var corrupt *storage.CorruptError
+	var corrupt *store.CorruptError
 	require.ErrorAs(t, err, &corrupt)
 	require.ErrorContains(t, err, "move the journal away too")
 	require.NoFileExists(t, path)
@@ -141,7 +142,7 @@ func TestLostStoreBehindALink(t *testing.T) {
 	p := linkedStore(t, path)
 	storagetest.ClosedStore(t, p)
 	require.NoError(t, os.Rename(path, path+".aside"))
-	var lost *storage.LostStoreError
+	var lost *store.LostStoreError
 	require.ErrorAs(t, storagetest.NewStore(t, p).Open(t.Context()), &lost)
 	require.ErrorContains(t, lost, "is its disk mounted?")
 	require.NoFileExists(t, path)
@@ -159,7 +160,7 @@ func TestOtherStoreThatWasNotClosed(t *testing.T) {
 		require.NoError(t, os.Rename(filepath.Join(from.Dir, name), filepath.Join(p.Dir, name)))
 	}
 	before := contents(t, p.Dir)
-	var other *storage.OtherStoreError
+	var other *store.OtherStoreError
 	require.ErrorAs(t, storagetest.NewStore(t, p).Open(t.Context()), &other)
 	after := contents(t, p.Dir)
 	delete(after, "order.db-shm") // an index of the journal, which readers make
@@ -176,7 +177,7 @@ func TestOtherStoreBehindARollbackJournal(t *testing.T) {
 	p := storagetest.Params(t.TempDir())
 	storagetest.ClosedStore(t, p)
 	makeHotJournal(t, path, filepath.Join(p.Dir, "order.db"))
-	var other *storage.OtherStoreError
+	var other *store.OtherStoreError
 	require.ErrorAs(t, storagetest.NewStore(t, p).Open(t.Context()), &other)
 	p.NewStore = true
 	require.Len(t, storagetest.OpenStore(t, p).All(t, t.Context()), 300)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/db/store"
 	"holon/modules/storage"
 )
 
@@ -111,7 +112,7 @@ func TestUnreadableRecord(t *testing.T) {
 			require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 			before := contents(t, p.Dir)
 			err := storagetest.NewStore(t, p).Open(t.Context())
-			require.NotErrorIs(t, err, storage.ErrCorrupt, "the data may be well")
+			require.NotErrorIs(t, err, store.ErrCorrupt, "the data may be well")
 			require.ErrorContains(t, err, path)
 			require.ErrorContains(t, err, "if order.db is the right file, remove the record")
 			require.Equal(t, before, contents(t, p.Dir))

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
 )
 
 func TestMkdirAllSynced(t *testing.T) {
@@ -16,7 +16,7 @@ func TestMkdirAllSynced(t *testing.T) {
 	dir := t.TempDir()
 	deep := filepath.Join(dir, "a", "b", "c") + "/"
 	for range 2 {
-		require.NoError(t, storage.MkdirAllSynced(deep))
+		require.NoError(t, disk.MkdirAllSynced(deep))
 	}
 	for path := filepath.Clean(deep); path != dir; path = filepath.Dir(path) {
 		info, err := os.Stat(path)
@@ -25,8 +25,8 @@ func TestMkdirAllSynced(t *testing.T) {
 	}
 	file := filepath.Join(dir, "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
-	require.ErrorIs(t, storage.MkdirAllSynced(file), syscall.ENOTDIR)
-	require.ErrorIs(t, storage.MkdirAllSynced(filepath.Join(file, "x")), syscall.ENOTDIR)
+	require.ErrorIs(t, disk.MkdirAllSynced(file), syscall.ENOTDIR)
+	require.ErrorIs(t, disk.MkdirAllSynced(filepath.Join(file, "x")), syscall.ENOTDIR)
 	require.NoError(t, os.Symlink("a", filepath.Join(dir, "link")))
-	require.NoError(t, storage.MkdirAllSynced(filepath.Join(dir, "link")))
+	require.NoError(t, disk.MkdirAllSynced(filepath.Join(dir, "link")))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -36,7 +37,7 @@ func DirectAndBehindPooler(t *testing.T, test func(t *testing.T, p storage.Param
 }
 
 // ValueOf returns the only value of a query as text.
-func ValueOf(t *testing.T, ctx context.Context, on storage.DBTX, query string, args ...any) string {
+func ValueOf(t *testing.T, ctx context.Context, on sqlconn.DBTX, query string, args ...any) string {
 	t.Helper()
 	var v sql.NullString
 	require.NoError(t, on.QueryRowContext(ctx, query, args...).Scan(&v), query)

@@ -12,17 +12,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 )
 
 // Notes are queries as a generator would write them.
 type Notes struct {
-	DB                        storage.DBTX
+	DB                        sqlconn.DBTX
 	insert, InsertTag, bodies *sql.Stmt
 	body, count               *sql.Stmt
 }
 
-func PrepareNotes(ctx context.Context, db storage.DBTX) (*Notes, error) {
+func PrepareNotes(ctx context.Context, db sqlconn.DBTX) (*Notes, error) {
 	q := &Notes{DB: db}
 	for text, stmt := range map[string]**sql.Stmt{
 		`INSERT INTO notes (id, body) VALUES ($1, $2)`: &q.insert,
@@ -167,7 +168,7 @@ func (s Store) LimitPages(t *testing.T, more int) {
 
 // Tagger is a part of the module that tags notes, independently of the code that writes them.
 type Tagger struct {
-	queries *storage.Queries[storage.DBTX]
+	queries *storage.Queries[sqlconn.DBTX]
 }
 
 func (g Tagger) Tag(ctx context.Context, note, tag string) error {
@@ -181,7 +182,7 @@ func (g Tagger) Tag(ctx context.Context, note, tag string) error {
 
 func (g Tagger) Count(t *testing.T) (n int) {
 	t.Helper()
-	require.NoError(t, g.queries.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, g.queries.Read(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 		return db.QueryRowContext(ctx, `SELECT count(*) FROM tags`).Scan(&n)
 	}))
 	return n
@@ -191,7 +192,7 @@ func (g Tagger) Count(t *testing.T) (n int) {
 func OpenTagged(t *testing.T, p storage.Params) (Store, Tagger) {
 	t.Helper()
 	s := NewStore(t, p)
-	g := Tagger{storage.Bind(s.DB, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })}
+	g := Tagger{storage.Bind(s.DB, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })}
 	require.NoError(t, s.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, s.Close(context.WithoutCancel(t.Context()))) })
 	return s, g

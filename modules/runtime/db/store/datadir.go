@@ -10,15 +10,16 @@ import (
 	"holon/transport/runtime/formats"
 )
 
-// FileOf returns the name of a module's SQLite file in the data dir. storage.FileOf has the details.
+// FileOf returns the name of a module's SQLite file in the data dir. The names of its journal files add one of [Suffixes].
 func FileOf(module string) string { return module + ".db" }
 
 func DatabasePath(dataDir, module string) string { return filepath.Join(dataDir, FileOf(module)) }
 
-// LockFile returns the path of a module's lock. storage.LockFile has the details.
+// LockFile returns the path of a module's lock. A process holds this lock while it uses the module's SQLite file.
 func LockFile(dataDir, module string) string { return filepath.Join(dataDir, module+".lock") }
 
-// IsModule reports whether name is a valid module name. storage.IsModule has the details.
+// IsModule reports whether name is a valid module name. It accepts every name that contract.IsModuleName accepts, and also any
+// snake_case name of up to 63 characters.
 func IsModule(name string) bool {
 	return contract.IsModuleName(name) || SnakeCasePattern.MatchString(name)
 }
@@ -47,7 +48,7 @@ const SwapFormat = 1
 // RestoreDir returns the working folder of a restore in a data dir.
 func RestoreDir(dataDir string) string { return filepath.Join(dataDir, "restoring") }
 
-// SwapFile returns the path of the marker file that exists while a restore replaces database files. storage.SwapFile has the details.
+// SwapFile returns the path of the marker file that exists while a restore replaces database files. SwapFile has the details.
 func SwapFile(dataDir string) string { return filepath.Join(RestoreDir(dataDir), "swap.json") }
 
 // UnfinishedRestoreError reports that a restore from a backup was interrupted while it replaced the database files. Running the

@@ -258,7 +258,7 @@ var ErrNoTransaction = errors.New("not inside a transaction of this database")
 
 type freesDiskSpaceKey struct{}
 
-// MarkFreeing returns a context for writes that free disk space, as storage.Freeing describes.
+// MarkFreeing returns a context for writes that free disk space, as MarkFreeing describes.
 func MarkFreeing(ctx context.Context) context.Context {
 	return context.WithValue(ctx, freesDiskSpaceKey{}, true)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 )
 
 // TestEditedMigration checks that every start warns until the edit is undone. Changes to comments and white space cause no warning.
@@ -42,7 +42,7 @@ func TestStoreWithoutDigests(t *testing.T) {
 	t.Parallel()
 	p := storagetest.Params(t.TempDir())
 	storagetest.OpenAndClose(t, p)
-	db, err := sql.Open("sqlite", filepath.Join(p.Dir, storage.FileOf(p.Module)))
+	db, err := sql.Open("sqlite", filepath.Join(p.Dir, store.FileOf(p.Module)))
 	require.NoError(t, err)
 	defer db.Close()
 	_, err = db.ExecContext(t.Context(), `DROP TABLE holon_migrations`)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/modules/storage"
 )
 
@@ -59,7 +60,7 @@ func TestDirectivesWithOtherBlanks(t *testing.T) {
 		p.Log = log
 		requireBooks(t, withFiles(p, map[string]string{"00002_a.sql": "--+holon breaks older releases\r\n--+holon nonsense\n" + deleteBook}), "2:1 3:2")
 		_, err := queryOnWriter(t, withFiles(p, nil), selectBooks)
-		require.ErrorAs(t, err, new(*storage.NewerStoreError))
+		require.ErrorAs(t, err, new(*migrate.NewerStoreError))
 		require.Contains(t, text.String(), `file=00002_a.sql of=order lines="[--+holon nonsense]"`)
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -39,13 +40,13 @@ func TestModuleWithTheNameOfAPart(t *testing.T) {
 			require.NotContains(t, log, "was changed")
 		}
 		_, err := use(part)
-		require.ErrorAs(t, err, new(*storage.LaterSchemaError))
+		require.ErrorAs(t, err, new(*migrate.LaterSchemaError))
 
 		newer["00003_breaks.sql"] = storagetest.Migration("-- +holon breaks older releases\nDROP TABLE pins")
 		_, err = use(newer)
 		require.NoError(t, err)
 		_, err = use(part)
-		require.ErrorAs(t, err, new(*storage.NewerStoreError))
+		require.ErrorAs(t, err, new(*migrate.NewerStoreError))
 	}
 	t.Run("file", func(t *testing.T) { run(t, storagetest.Params(t.TempDir())) })
 	t.Run("server", func(t *testing.T) {

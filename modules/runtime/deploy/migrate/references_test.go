@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
 )
@@ -47,13 +48,13 @@ func queryOnWriter(t *testing.T, p storage.Params, query string) (string, error)
 	t.Helper()
 	db, err := storage.New(p)
 	require.NoError(t, err)
-	queries := storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
+	queries := storage.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
 	defer func() { require.NoError(t, db.Close(t.Context())) }()
 	if err := db.Open(t.Context()); err != nil {
 		return "", err
 	}
 	var all []string
-	require.NoError(t, queries.Write(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, queries.Write(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 		rows, err := db.QueryContext(ctx, query)
 		if err != nil {
 			return err

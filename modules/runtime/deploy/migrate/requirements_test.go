@@ -10,7 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/db/store"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/modules/storage"
 )
 
@@ -24,17 +27,17 @@ func TestOlderReleaseMustNotWrite(t *testing.T) {
 
 	last := storagetest.ReleaseParams(first, "0.3.0", "ALTER TABLE notes ADD COLUMN colour TEXT", "-- +holon breaks older releases\nALTER TABLE notes ADD COLUMN size INTEGER")
 	storagetest.OpenAndClose(t, last)
-	file, err := sql.Open("sqlite", filepath.Join(first.Dir, storage.FileOf(first.Module)))
+	file, err := sql.Open("sqlite", filepath.Join(first.Dir, store.FileOf(first.Module)))
 	require.NoError(t, err)
 	_, err = file.ExecContext(t.Context(), `UPDATE holon_store SET module = module || ' of release 0.3.0 or later'`) // as holon 0.6 does
 	require.NoError(t, errors.Join(err, file.Close()))
 	err = storagetest.NewStore(t, added).Open(t.Context())
-	newer, ok := errors.AsType[*storage.NewerStoreError](err)
+	newer, ok := errors.AsType[*migrate.NewerStoreError](err)
 	require.True(t, ok, err)
 	require.Equal(t, [...]int64{3, 2}, [...]int64{newer.Needs, newer.Knows})
 	require.ErrorContains(t, err, "release 0.3.0 changed")
 	require.ErrorContains(t, err, "so that release 0.2.0 cannot write to it")
-	require.NotErrorIs(t, err, storage.ErrCorrupt)
+	require.NotErrorIs(t, err, store.ErrCorrupt)
 
 	final := last
 	final.Release = "0.4.0"
@@ -46,7 +49,7 @@ func TestOlderReleaseMustNotWrite(t *testing.T) {
 	added.NewStore = true
 	require.ErrorContains(t, storagetest.NewStore(t, added).Open(t.Context()), "release 0.4.0 changed", "asking for a new store changes nothing")
 	storagetest.OpenAndClose(t, last)
-	has, err := storage.Examine(t.Context(), filepath.Join(first.Dir, storage.FileOf(first.Module)), first.Module)
+	has, err := sqlite.Examine(t.Context(), filepath.Join(first.Dir, store.FileOf(first.Module)), first.Module)
 	require.NoError(t, err)
 	require.EqualValues(t, 4, has.Schema[first.Module])
 }
@@ -71,8 +74,8 @@ func TestMisspeltDirective(t *testing.T) {
 func TestRecordsOfALaterFormat(t *testing.T) {
 	t.Parallel()
 	for name, file := range map[string]func(storage.Params) string{
-		"store": func(p storage.Params) string { return filepath.Join(p.Dir, storage.RecordFileOf(p.Module)) },
-		"swap":  func(p storage.Params) string { return storage.SwapFile(p.Dir) },
+		"store": func(p storage.Params) string { return filepath.Join(p.Dir, store.RecordFileOf(p.Module)) },
+		"swap":  func(p storage.Params) string { return store.SwapFile(p.Dir) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -206,3 +206,11 @@ func (u Unopened) hasRow(ctx context.Context, db sqlconn.DBTX, table, part strin
 	}
 	return found, err
 }
+
+// Migrations compares the DB's own migrations with those that have run on the data.
+func (u Unopened) Migrations() Folder { return Folder{Data: u} }
+
+// Upgrade returns what opening would do to the data.
+func (u Unopened) Upgrade(pending []Migration, handovers []Handover) *Upgrade {
+	return &Upgrade{Data: u, Pending: pending, Handovers: handovers}
+}

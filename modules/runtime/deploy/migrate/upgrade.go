@@ -21,18 +21,6 @@ type Upgrade struct {
 	hasOutcome bool
 }
 
-// Trial is the short form of an [Outcome] that storage.Unopened.Try fills in. A node does not use it.
-type Trial struct {
-	// MaxBytes limits the rows that are copied on PostgreSQL. With more, the migrations run on empty tables.
-	MaxBytes int64
-	// Took is the time of the migrations, without that of the copy.
-	Took time.Duration
-	// Broken lists the columns that the release before can no longer use.
-	Broken []string
-	// Incomplete says why the migrations were not tried on the real rows. It is empty if they were.
-	Incomplete string
-}
-
 // Outcome is what the database has said about an [Upgrade].
 type Outcome struct {
 	// Took is the time of the migrations, without that of the copy.

@@ -6,7 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/deploy/migrate"
 )
 
 // boundaries finds the data that a node's modules inherit: that of a module's former name, and the tables that they take from other modules.
@@ -100,7 +101,7 @@ func (b boundaries) readOrphan(ctx context.Context, p *storePlan, name string) (
 	orphan = &storePlan{Store: p.Store, own: binary{declared: b.declared}}
 	data := p.db.Unopened(name)
 	taken := b.declared.Modules[p.Module()].Tables[name]
-	err = data.Read(ctx, func(db storage.DBTX) error {
+	err = data.Read(ctx, func(db sqlconn.DBTX) error {
 		for _, table := range without(p.data.Tables(), taken) {
 			if found, _ := data.HasTable(ctx, db, table); found { // the next statement reports an error
 				commonTables = append(commonTables, table)
@@ -157,7 +158,7 @@ func (b boundaries) mayRunOtherRelease(ctx context.Context, p *storePlan, module
 		return true
 	}
 	mayRun := true
-	err := data.Read(ctx, func(db storage.DBTX) error {
+	err := data.Read(ctx, func(db sqlconn.DBTX) error {
 		replicas, err := data.OtherReplicas(ctx, db, b.declared.digest)
 		mayRun = len(replicas) > 0
 		return err
@@ -200,8 +201,8 @@ func (b boundaries) checkTakenHandlers(ctx context.Context, p *storePlan) error 
 }
 
 // exists reports whether this node can read some data.
-func exists(ctx context.Context, data storage.Unopened) (found bool, err error) {
-	err = data.Read(ctx, func(storage.DBTX) error {
+func exists(ctx context.Context, data migrate.Unopened) (found bool, err error) {
+	err = data.Read(ctx, func(sqlconn.DBTX) error {
 		found = true
 		return nil
 	})

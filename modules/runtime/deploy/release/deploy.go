@@ -9,7 +9,9 @@ import (
 	"slices"
 	"sync"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/store"
+	"holon/modules/runtime/deploy/migrate"
 )
 
 // Deploy opens the databases of some modules for one release of a program.
@@ -158,7 +160,7 @@ func (d Deploy) plan(ctx context.Context, isCheck bool) (plans []*storePlan, fin
 				continue
 			}
 			err := step(ctx, p)
-			if newer, ok := errors.AsType[*storage.NewerStoreError](err); ok && isCheck {
+			if newer, ok := errors.AsType[*migrate.NewerStoreError](err); ok && isCheck {
 				p.refuse(p.Module()+":release", "A release cannot go back beyond a marked migration or a handed-over table.", "%v", newer)
 			} else if err != nil {
 				return nil, nil, err
@@ -236,15 +238,15 @@ func (d Deploy) read(ctx context.Context, s *Store, isCheck bool) (*storePlan, e
 	own.identify(versions, s.data.Migrations().All(), d.Accept)
 	p := &storePlan{Store: s, own: own, source: s.data}
 	if isCheck && err == nil { // Validate would wait for a server that is down
-		err = s.data.Read(ctx, func(storage.DBTX) error { return nil })
+		err = s.data.Read(ctx, func(sqlconn.DBTX) error { return nil })
 	}
 	if err == nil {
 		err = s.data.Validate(ctx, p.read(ctx, s.data))
 	}
-	_, isMissing := errors.AsType[*storage.OtherStoreError](err)
-	_, isNewer := errors.AsType[*storage.NewerStoreError](err)
+	_, isMissing := errors.AsType[*store.OtherStoreError](err)
+	_, isNewer := errors.AsType[*migrate.NewerStoreError](err)
 	if err == nil && p.owner != "" && !p.isHeirOf(p.owner) {
-		err = &storage.ForeignError{Path: storage.FileOf(s.Module()), Module: s.Module(), Owner: p.owner}
+		err = &store.ForeignError{Path: store.FileOf(s.Module()), Module: s.Module(), Owner: p.owner}
 	}
 	switch {
 	case isMissing: // it may have another name
@@ -254,7 +256,7 @@ func (d Deploy) read(ctx context.Context, s *Store, isCheck bool) (*storePlan, e
 		return p, s.data.Read(ctx, p.read(ctx, s.data))
 	case isCheck || err == nil:
 		return p, err
-	case errors.Is(err, storage.ErrOtherProgram):
+	case errors.Is(err, migrate.ErrOtherProgram):
 		p.isLeftAlone = true
 		return p, nil
 	case !s.db.Shared(): // Open has the better explanation

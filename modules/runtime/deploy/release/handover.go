@@ -6,7 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/deploy/migrate"
 )
 
 // handoverPlanner plans the tables that the module receiver takes from the module giver. plan belongs to one of the two.
@@ -16,16 +17,16 @@ type handoverPlanner struct {
 	receiver, giver string
 	// giverPlan is nil if the giver is not on this node. target is the receiver's data.
 	giverPlan *storePlan
-	target    storage.Unopened
+	target    migrate.Unopened
 	// pending collects the tables whose rows are yet to be copied.
-	pending storage.Handover
+	pending migrate.Handover
 }
 
 // planHandover adds a handover, or the reasons against it, to a plan.
 func planHandover(ctx context.Context, b boundaries, p *storePlan, receiver, giver string) error {
 	h := &handoverPlanner{
 		boundaries: b, plan: p, receiver: receiver, giver: giver, giverPlan: b.planOf(giver),
-		target: p.db.Unopened(receiver), pending: storage.Handover{From: p.db.Unopened(giver)},
+		target: p.db.Unopened(receiver), pending: migrate.Handover{From: p.db.Unopened(giver)},
 	}
 	if h.isForReceiver() {
 		h.target = p.source
@@ -50,8 +51,8 @@ func (h *handoverPlanner) isForReceiver() bool { return h.plan.Module() == h.rec
 func (h *handoverPlanner) findingName(table string) string { return h.giver + ":" + table }
 
 // handoverOf returns the handover of a single table.
-func (h *handoverPlanner) handoverOf(table string) storage.Handover {
-	return storage.Handover{From: h.pending.From, Tables: []string{table}}
+func (h *handoverPlanner) handoverOf(table string) migrate.Handover {
+	return migrate.Handover{From: h.pending.From, Tables: []string{table}}
 }
 
 // planTable finds out how far the handover of a table has come, and decides what is left to do.
@@ -96,7 +97,7 @@ func (h *handoverPlanner) takeRows(table string) {
 		p.refuse(name, "Hand it over in a later release.", "module %s changes its name in the release that hands the table over", h.giver)
 		return
 	}
-	if slices.ContainsFunc(p.handovers, func(other storage.Handover) bool { return slices.Contains(other.Tables, table) }) {
+	if slices.ContainsFunc(p.handovers, func(other migrate.Handover) bool { return slices.Contains(other.Tables, table) }) {
 		p.refuse(name, "Rename one of the tables in an earlier release.", "module %s takes another table of that name, so these rows would stay behind", h.receiver)
 		return
 	}
@@ -113,7 +114,7 @@ func (h *handoverPlanner) addPending() {
 	p.handovers = append(p.handovers, h.pending)
 	for _, other := range h.boundaries.plans {
 		giverAlsoTakes := other == h.giverPlan && len(other.handovers) > 0
-		receiverAlsoGives := slices.ContainsFunc(other.handovers, func(taken storage.Handover) bool { return taken.From.Module == h.receiver })
+		receiverAlsoGives := slices.ContainsFunc(other.handovers, func(taken migrate.Handover) bool { return taken.From.Module == h.receiver })
 		if giverAlsoTakes || receiverAlsoGives { // each would have to open before the other
 			p.refuse(name, "Use one release for each direction.", "a module both takes and gives tables")
 		}
@@ -129,8 +130,8 @@ type givenTable struct {
 	isOwned, isLockedOut bool
 }
 
-func inspectGivenTable(ctx context.Context, h storage.Handover) (t givenTable, err error) {
-	err = h.From.Read(ctx, func(db storage.DBTX) error {
+func inspectGivenTable(ctx context.Context, h migrate.Handover) (t givenTable, err error) {
+	err = h.From.Read(ctx, func(db sqlconn.DBTX) error {
 		found, err := h.From.HasTable(ctx, db, h.Tables[0])
 		if !found {
 			return err
@@ -146,7 +147,7 @@ func inspectGivenTable(ctx context.Context, h storage.Handover) (t givenTable, e
 }
 
 // ownsTable reports whether the release that has last run on some data still used one of its tables.
-func ownsTable(ctx context.Context, data storage.Unopened, db storage.DBTX, table string) (bool, error) {
+func ownsTable(ctx context.Context, data migrate.Unopened, db sqlconn.DBTX, table string) (bool, error) {
 	r, err := readRecord(ctx, data, db, "")
 	if err != nil {
 		return false, err

@@ -7,9 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/storedwork"
-	"holon/modules/storage"
 	"holon/transport/runtime/encoding/shape"
 )
 
@@ -44,7 +45,7 @@ type storePlan struct {
 	own binary
 	// source is where the data is, and owner is the module that it says it belongs to. Before a rename, they differ from the module.
 	// owner is empty if there is no data yet.
-	source storage.Unopened
+	source migrate.Unopened
 	owner  string
 	// last is nil if the database has no record. invalid is the result of validating the database under the module's own name.
 	last, next *record
@@ -53,14 +54,14 @@ type storePlan struct {
 	isLeftAlone bool
 
 	findings  []Finding
-	pending   []storage.Migration
-	handovers []storage.Handover
-	upgrade   *storage.Upgrade
+	pending   []migrate.Migration
+	handovers []migrate.Handover
+	upgrade   *migrate.Upgrade
 }
 
 // read reads the owner and the record of a database.
-func (p *storePlan) read(ctx context.Context, from storage.Unopened) func(storage.DBTX) error {
-	return func(db storage.DBTX) (err error) {
+func (p *storePlan) read(ctx context.Context, from migrate.Unopened) func(sqlconn.DBTX) error {
+	return func(db sqlconn.DBTX) (err error) {
 		p.last, err = readRecord(ctx, from, db, p.own.digest)
 		if err != nil {
 			return err
@@ -183,7 +184,7 @@ func (p *storePlan) checkWork(ctx context.Context) error {
 
 // readWork calls fn with a connection to the data.
 func (p *storePlan) readWork(ctx context.Context, fn func(workCounter) error) error {
-	err := p.source.Read(ctx, func(db storage.DBTX) error { return fn(workCounter{plan: p, conn: db}) })
+	err := p.source.Read(ctx, func(db sqlconn.DBTX) error { return fn(workCounter{plan: p, conn: db}) })
 	if err != nil {
 		return fmt.Errorf("count the waiting work of module %s: %w", p.Module(), err)
 	}
@@ -225,7 +226,7 @@ func (p *storePlan) reportRenamedSchedules() {
 // checkFlows adds the findings of flows whose code does not fit their stored runs.
 func (p *storePlan) checkFlows(ctx context.Context) error {
 	next := cmp.Or(p.next, &record{declared: p.own.declared}) // a release that is refused has no next record
-	return p.source.Read(ctx, func(db storage.DBTX) error {
+	return p.source.Read(ctx, func(db sqlconn.DBTX) error {
 		return flow.Check{
 			Store: p.Flows, Data: p.source, DB: db, Release: next.number(), RenamedModules: next.renamedModules(), Report: p.reportRun,
 		}.Run(ctx)
@@ -246,7 +247,7 @@ func (p *storePlan) reportRun(run flow.Obstacle) {
 
 // rename gives the data the module's name.
 func (p *storePlan) rename(ctx context.Context) error {
-	return p.source.Rename(ctx, p.owner, func(tx storage.DBTX) error {
+	return p.source.Rename(ctx, p.owner, func(tx sqlconn.DBTX) error {
 		return p.work.rekey(ctx, storedwork.In(p.source, tx), p.owner, p.Module())
 	})
 }

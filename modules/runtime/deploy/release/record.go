@@ -12,8 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/modules/runtime/work/replies"
-	"holon/modules/storage"
 	"holon/transport/runtime/encoding/shape"
 )
 
@@ -96,7 +97,7 @@ type scheduleRecord struct {
 }
 
 // readRecord returns the record of a database, or nil if no release has saved one. db must come from u.
-func readRecord(ctx context.Context, u storage.Unopened, db storage.DBTX, ownDigest string) (*record, error) {
+func readRecord(ctx context.Context, u migrate.Unopened, db sqlconn.DBTX, ownDigest string) (*record, error) {
 	if found, err := u.HasTable(ctx, db, recordTable); err != nil || !found {
 		return nil, err
 	}
@@ -116,7 +117,7 @@ func readRecord(ctx context.Context, u storage.Unopened, db storage.DBTX, ownDig
 	return &r, nil
 }
 
-func (r *record) save(ctx context.Context, u storage.Unopened, tx storage.DBTX) error {
+func (r *record) save(ctx context.Context, u migrate.Unopened, tx sqlconn.DBTX) error {
 	history, err := json.Marshal(r)
 	if err != nil {
 		return err

@@ -8,6 +8,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/store"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/replies"
@@ -24,8 +27,8 @@ import (
 // fills in the record.
 type Store struct {
 	db      *storage.DB
-	data    storage.Unopened
-	queries *storage.Queries[storage.DBTX]
+	data    migrate.Unopened
+	queries *storage.Queries[sqlconn.DBTX]
 	topics  []string
 	work    storedWork
 	// schedules has the time zone and cron expression of each schedule.
@@ -43,7 +46,7 @@ type Store struct {
 func NewStore(db *storage.DB, topics []contract.AnyTopic) *Store {
 	s := &Store{db: db, data: db.Unopened(db.Module())}
 	s.work.EventLog = eventlog.StoredWork(db)
-	s.queries = storage.BindReadCommitted(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+	s.queries = storage.BindReadCommitted(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 	for _, t := range topics {
 		s.topics = append(s.topics, t.Info().Name)
 	}
@@ -172,7 +175,7 @@ func (s *Store) asOwner(ctx context.Context) context.Context { return s.db.Tenan
 // moduleWithReceiptsOf returns the module whose data has a subscriber's receipts. Those of a renamed module are in this module's database.
 func (s *Store) moduleWithReceiptsOf(subscriber string) string {
 	module := moduleOf(subscriber)
-	if slices.Contains(s.record.Load().FormerNames, module) || !storage.IsModule(module) {
+	if slices.Contains(s.record.Load().FormerNames, module) || !store.IsModule(module) {
 		return s.Module()
 	}
 	return module
@@ -182,12 +185,12 @@ func (s *Store) moduleWithReceiptsOf(subscriber string) string {
 func (s *Store) findReceipt(ctx context.Context, module string, r model.Receipt) (handling storedwork.Handling, err error) {
 	ctx = s.asOwner(ctx)
 	source := s.db.Unopened(module)
-	find := func(conn storage.DBTX) (err error) {
+	find := func(conn sqlconn.DBTX) (err error) {
 		handling, err = s.work.Inbox.Find(ctx, storedwork.In(source, conn), r)
 		return err
 	}
 	if module == s.Module() || s.db.Shared() {
-		err = s.queries.Read(ctx, func(_ context.Context, conn storage.DBTX) error { return find(conn) })
+		err = s.queries.Read(ctx, func(_ context.Context, conn sqlconn.DBTX) error { return find(conn) })
 	} else {
 		err = source.Read(ctx, find)
 	}

@@ -8,8 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/work/storedwork"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/wake"
 )
@@ -66,7 +67,7 @@ func (t *Takeover) finishOrPostpone(ctx context.Context) error {
 		return fmt.Errorf("module %s declares other tenants than its running replicas: stop those first", t.store.Module())
 	}
 	t.isPending = true
-	return t.write(ctx, func(ctx context.Context, tx storage.DBTX) error { return r.save(ctx, t.store.data, tx) })
+	return t.write(ctx, func(ctx context.Context, tx sqlconn.DBTX) error { return r.save(ctx, t.store.data, tx) })
 }
 
 // Start waits in the background for the other replicas to go.
@@ -120,7 +121,7 @@ func (t *Takeover) isAlone(ctx context.Context) (isAlone bool, err error) {
 	if !t.store.db.Shared() {
 		return true, nil
 	}
-	err = t.store.queries.Read(t.store.asOwner(ctx), func(ctx context.Context, db storage.DBTX) (err error) {
+	err = t.store.queries.Read(t.store.asOwner(ctx), func(ctx context.Context, db sqlconn.DBTX) (err error) {
 		others, err := t.store.data.OtherReplicas(ctx, db, t.store.record.Load().declared.digest)
 		isAlone = others == nil && err == nil
 		return err
@@ -154,7 +155,7 @@ const afterAllIDs = "~"
 func (t *Takeover) finish(ctx context.Context) error {
 	before := t.store.record.Load()
 	var after record
-	err := t.write(ctx, func(ctx context.Context, tx storage.DBTX) error {
+	err := t.write(ctx, func(ctx context.Context, tx sqlconn.DBTX) error {
 		after = *before
 		after.Moves = slices.Clone(before.Moves)
 		if err := t.changeWork(ctx, storedwork.In(t.store.data, tx), &after); err != nil {
@@ -241,6 +242,6 @@ func (t *Takeover) changeTimerKeys(ctx context.Context, data storedwork.Data, r 
 }
 
 // write runs fn as holon's own work, which on PostgreSQL is READ COMMITTED.
-func (t *Takeover) write(ctx context.Context, fn func(context.Context, storage.DBTX) error) error {
-	return t.store.queries.Write(storage.Freeing(t.store.asOwner(ctx)), fn)
+func (t *Takeover) write(ctx context.Context, fn func(context.Context, sqlconn.DBTX) error) error {
+	return t.store.queries.Write(write.MarkFreeing(t.store.asOwner(ctx)), fn)
 }

@@ -6,7 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/deploy/migrate"
 )
 
 // maxTrialBytes limits the rows that a start copies on PostgreSQL to try migrations. The copy fills the server's disk, and nobody has asked for it.
@@ -18,7 +19,7 @@ const maxTrialBytes = 4 << 30
 // which takes a transaction on PostgreSQL. Open cannot guard the policies of a module with tenants.
 func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isCheck bool) error {
 	var trials []migrationTrial
-	var upgrades []*storage.Upgrade
+	var upgrades []*migrate.Upgrade
 	for _, p := range inOpeningOrder(plans) {
 		t := newMigrationTrial(p, plans, accept)
 		trials = append(trials, t)
@@ -30,7 +31,7 @@ func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isC
 	mayRemove := func() bool { return slices.ContainsFunc(trials, migrationTrial.hasUntriedRemoval) }
 	lacksGuard := slices.ContainsFunc(trials, func(t migrationTrial) bool { return t.changesData() && (!t.CanGuardAll() || t.needsPolicies()) })
 	if !mustSucceed() && (mayRemove() || lacksGuard) {
-		if err := storage.TryUpgrades(ctx, upgrades, 0); err != nil {
+		if err := migrate.Try(ctx, upgrades, 0); err != nil {
 			return err
 		}
 	}
@@ -39,7 +40,7 @@ func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isC
 		if isCheck {
 			maxBytes = math.MaxInt64
 		}
-		if err := storage.TryUpgrades(ctx, upgrades, maxBytes); err != nil {
+		if err := migrate.Try(ctx, upgrades, maxBytes); err != nil {
 			return err
 		}
 	}
@@ -71,7 +72,7 @@ func mayStrandData(trials []migrationTrial) bool {
 
 // migrationTrial judges the pending migrations and handovers of one database.
 type migrationTrial struct {
-	*storage.Upgrade
+	*migrate.Upgrade
 	plan *storePlan
 	// isAccepted is true if the operator lets the migrations run without a trial.
 	isAccepted bool
@@ -113,7 +114,7 @@ func (t migrationTrial) reportPolicyGaps(ctx context.Context) error {
 	gaps := t.PolicyGaps
 	var err error
 	if t.steps() == 0 && p.owner != "" && !p.isUnchanged() {
-		err = p.source.Read(ctx, func(db storage.DBTX) (err error) {
+		err = p.source.Read(ctx, func(db sqlconn.DBTX) (err error) {
 			gaps, err = t.Data.PolicyGaps(ctx, db)
 			return err
 		})
@@ -130,7 +131,7 @@ func (t migrationTrial) reportPolicyGaps(ctx context.Context) error {
 
 // isMarkedAsBreaking reports whether a migration stops the release before. That mark covers the other migrations too.
 func (t migrationTrial) isMarkedAsBreaking() bool {
-	return slices.ContainsFunc(t.Pending, func(m storage.Migration) bool { return m.Breaks })
+	return slices.ContainsFunc(t.Pending, func(m migrate.Migration) bool { return m.Breaks })
 }
 
 // needsMarks is false if the data is from an early release of holon, which has no record and asked for no marks.
@@ -138,14 +139,14 @@ func (t migrationTrial) needsMarks() bool { return t.plan.last != nil && !t.isMa
 
 // mayLockOutLastRelease reports whether the author or the copy says that a step may put data beyond the reach of the release before.
 func (t migrationTrial) mayLockOutLastRelease() bool {
-	isMarked := func(m storage.Migration) bool { return m.Breaks || m.Decided && m.MayRemove }
+	isMarked := func(m migrate.Migration) bool { return m.Breaks || m.Decided && m.MayRemove }
 	removes := t.Removes || slices.ContainsFunc(t.Pending, isMarked)
 	return len(t.Handovers) > 0 || t.changesData() && removes
 }
 
 // hasUntriedRemoval reports whether a migration that may remove something has not run on a copy.
 func (t migrationTrial) hasUntriedRemoval() bool {
-	mayRemove := func(m storage.Migration) bool { return m.MayRemove }
+	mayRemove := func(m migrate.Migration) bool { return m.MayRemove }
 	return t.changesData() && !t.isAccepted && slices.ContainsFunc(t.Untried(), mayRemove)
 }
 
@@ -162,7 +163,7 @@ func (t migrationTrial) reportMarks() {
 // reportChangedTables refuses to hand over a table whose changes the new owner would miss.
 func (t migrationTrial) reportChangedTables() {
 	for _, table := range t.Gives {
-		mayChangeUnseen := t.Incomplete != "" && storage.Handover{Tables: []string{table}}.IsChangedBy(t.Pending)
+		mayChangeUnseen := t.Incomplete != "" && migrate.Handover{Tables: []string{table}}.IsChangedBy(t.Pending)
 		if mayChangeUnseen || slices.Contains(t.ChangedTables, table) {
 			t.plan.refuse(t.plan.Module()+":"+table, "Hand it over in a later release.",
 				"a migration of module %s changes the table after its rows are copied", t.plan.Module())

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/storedwork"
-	"holon/modules/storage"
 	"holon/transport/runtime/encoding/payload"
 	"holon/transport/runtime/encoding/shape"
 )
@@ -78,7 +78,7 @@ func (w storedWork) rekey(ctx context.Context, data storedwork.Data, from, to st
 // workCounter counts the work that the findings of a plan concern. conn is a connection to the plan's source.
 type workCounter struct {
 	plan *storePlan
-	conn storage.DBTX
+	conn sqlconn.DBTX
 }
 
 func (c workCounter) data() storedwork.Data { return storedwork.In(c.plan.source, c.conn) }
@@ -140,7 +140,7 @@ func (c workCounter) judge(ctx context.Context, f *Finding) (err error) {
 
 func (c workCounter) countInRemovedModule(ctx context.Context, f *Finding) error {
 	gone := c.plan.db.Unopened(f.Name)
-	return gone.Read(ctx, func(conn storage.DBTX) error {
+	return gone.Read(ctx, func(conn sqlconn.DBTX) error {
 		return c.plan.work.count(ctx, storedwork.In(gone, conn), storedwork.Selection{}, f)
 	})
 }

@@ -22,6 +22,7 @@ import (
 	"holon/modules/broker"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
@@ -79,7 +80,7 @@ type node struct {
 	log     logBuffer
 	metrics *prometheus.Registry
 	outbox  *events.Outbox
-	sql     *storage.Queries[storage.DBTX]
+	sql     *storage.Queries[sqlconn.DBTX]
 	stop    func()
 }
 
@@ -93,7 +94,7 @@ func (s *shopFixture) wire(t testing.TB, changes ...func(*kernel.Placement)) (*n
 		modules.Database(schema),
 		modules.Subscribe(books, modules.On(sold, func(context.Context, sale) error { s.booked.Add(1); return nil })),
 		fx.Invoke(func(o *events.Outbox, db *storage.DB) {
-			n.outbox, n.sql = o, storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
+			n.outbox, n.sql = o, storage.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
 		}))
 	p := kernel.Placement{
 		All: kernel.OpenAll(shop), Placed: []string{"shop"}, Delivery: model.DefaultSettings(),
@@ -127,7 +128,7 @@ func (s *shopFixture) start(t testing.TB, changes ...func(*kernel.Placement)) *n
 func (n *node) publish(facts ...contract.Fact) error {
 	ctx, err := contract.ContextValue[string]{Name: "tenant"}.With(n.t.Context(), "must not leave")
 	require.NoError(n.t, err)
-	return n.sql.Write(ctx, func(ctx context.Context, _ storage.DBTX) error {
+	return n.sql.Write(ctx, func(ctx context.Context, _ sqlconn.DBTX) error {
 		for _, f := range facts {
 			if err := n.outbox.Publish(ctx, f); err != nil {
 				return err
@@ -156,7 +157,7 @@ func sales(first, last int64) (facts []contract.Fact) {
 }
 
 func (n *node) queryInt(query string) (number int) {
-	require.NoError(n.t, n.sql.Read(n.t.Context(), func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(n.t, n.sql.Read(n.t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 		return db.QueryRowContext(ctx, query).Scan(&number)
 	}))
 	return number

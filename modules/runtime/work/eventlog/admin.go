@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/write"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
 )
@@ -325,7 +325,7 @@ func (a *adminStore) Retry(ctx context.Context, f model.Filter) (retried []model
 func (a *adminStore) Drop(ctx context.Context, f model.Filter) (dropped []int64, err error) {
 	err = a.forEachBatch(ctx, f, "", func(ctx context.Context, ids string) error {
 		var batch []int64
-		err := a.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
+		err := a.db.Write(write.MarkFreeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
 			if batch, err = dropDeliveries(ctx, q, ids, f.State); err != nil {
 				return err
 			}
@@ -370,7 +370,7 @@ func (a *adminStore) DropOldest(ctx context.Context, subscriber string, afterID 
 	var dropped []int64
 	if err == nil && len(ids) > 0 {
 		// The write ignores the cancellation of ctx, because the caller must learn which deliveries were dropped.
-		err = a.db.Write(storage.Freeing(context.WithoutCancel(ctx)), func(ctx context.Context, q preparedStatements) (err error) {
+		err = a.db.Write(write.MarkFreeing(context.WithoutCancel(ctx)), func(ctx context.Context, q preparedStatements) (err error) {
 			dropped, err = dropDeliveries(ctx, q, jsonArray(ids), "")
 			if err != nil || !hasParked {
 				return err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/write"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -283,6 +283,6 @@ func TestReadsInsideATransactionAreRefused(t *testing.T) {
 			_, err := m.List(ctx, model.Filter{})
 			return err
 		})
-		require.ErrorIs(t, err, storage.ErrInTransaction)
+		require.ErrorIs(t, err, write.ErrInTransaction)
 	})
 }

@@ -8,7 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/pg/pgdriver"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/write"
 	"holon/modules/storage"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
@@ -57,7 +59,7 @@ type Arrivals struct {
 // db, and must be called before db is opened. The table has its own migrations, so that a release without this feature can ignore it.
 func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 	attachMigrations(db, inletTables.Migrations, "arrivals")
-	queries := storage.BindReadCommitted(db, func(ctx context.Context, db storage.DBTX) (preparedStatements, error) {
+	queries := storage.BindReadCommitted(db, func(ctx context.Context, db sqlconn.DBTX) (preparedStatements, error) {
 		return inletSQL.prepareAll(ctx, db, log.db)
 	})
 	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries, cleanedUpTo: new(atomic.Int64)}
@@ -152,7 +154,7 @@ func appendBatchAtCommit(ctx context.Context, db *database, ids *eventIDGenerato
 		a.Event.ID = ids.next()
 	}
 	type arrival = *delivery.Arrival
-	err := storage.WithCommit(ctx, postgres.CommitStatement{SQL: db.commitSQL.insertArrivals, Proof: db.commitSQL.probeEvent, Proven: []any{batch[0].Event.ID}, Args: []any{
+	err := storage.WithCommit(ctx, pgdriver.CommitStatement{SQL: db.commitSQL.insertArrivals, Proof: db.commitSQL.probeEvent, Proven: []any{batch[0].Event.ID}, Args: []any{
 		mapSlice(batch, func(a arrival) string { return a.Event.ID }),
 		mapSlice(batch, func(a arrival) string { return a.Event.Topic }),
 		mapSlice(batch, func(a arrival) string { return a.Event.Key }),
@@ -186,7 +188,7 @@ func appendBatchAtCommit(ctx context.Context, db *database, ids *eventIDGenerato
 func (s *Arrivals) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int) (int, error) {
 	var times []int64
 	from := s.cleanedUpTo.Swap(0)
-	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
+	err := s.queries.Write(write.MarkFreeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
 		times, err = queryAll(ctx, q[deleteInletReceipts], scanValue[int64], cutoff.UnixMicro(), limit, from)
 		return err
 	})

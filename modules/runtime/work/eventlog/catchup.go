@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/db/writeflag"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/wake"
 )
@@ -291,7 +291,7 @@ func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 	}
 	if c.db.onPostgres {
 		// This selects READ COMMITTED. The transaction may be long, and at SERIALIZABLE it would be stopped for the sake of the others.
-		ctx = storage.Freeing(ctx)
+		ctx = write.MarkFreeing(ctx)
 	}
 	if err == nil {
 		err = c.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
@@ -325,9 +325,9 @@ const maxReorderAttempts = 60
 // attempt has a short lock timeout.
 func (c *catchUpStore) restoreDeliveryOrder(ctx context.Context, subscriber, fromEventID string) error {
 	for try := 1; ; try++ {
-		// This write frees no disk space. storage.Freeing is used because it also selects READ COMMITTED, so that the update sees every
+		// This write frees no disk space. write.MarkFreeing is used because it also selects READ COMMITTED, so that the update sees every
 		// commit that precedes the lock. It also allows the write on a full disk.
-		err := c.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
+		err := c.db.Write(write.MarkFreeing(ctx), func(ctx context.Context, q preparedStatements) error {
 			for _, lock := range []*perEngineSQL{setLockTimeout, lockDeliveries} {
 				if err := q.exec(ctx, lock); err != nil {
 					return err

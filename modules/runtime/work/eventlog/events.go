@@ -8,7 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/pg/pgdriver"
+	"holon/modules/runtime/db/write"
 	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tracedetail"
@@ -99,7 +100,7 @@ func (s *eventStore) AppendLast(ctx context.Context, e *model.Event, subscribers
 // lazyEventID if it is not assigned yet.
 func (s *eventStore) appendAtCommit(ctx context.Context, e *model.Event, id any, subscribers []string, committed func([]model.Delivery)) error {
 	var deliveries []model.Delivery
-	err := storage.WithCommit(ctx, postgres.CommitStatement{
+	err := storage.WithCommit(ctx, pgdriver.CommitStatement{
 		SQL: s.db.commitSQL.insertEvent,
 		Args: []any{id, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, strings.Join(subscribers, ","), e.Data,
 			model.ShardOf(e.Key), e.Timer},
@@ -231,9 +232,9 @@ func (s *eventStore) SaveOutcomes(ctx context.Context, outcomes []model.Outcome)
 	if floor := s.counter.currentFloor(); slices.ContainsFunc(outcomes, func(o model.Outcome) bool { return floor.hasSummedUp(o.ID) }) {
 		defer s.deliveries.changes.Add(1) // two nodes have sent the same delivery, and the other may have parked it
 	}
-	// Saving a failure frees no disk space, but the relay must be able to save its results on a full disk too, which storage.Freeing
+	// Saving a failure frees no disk space, but the relay must be able to save its results on a full disk too, which write.MarkFreeing
 	// allows. On PostgreSQL it also selects READ COMMITTED, which avoids serialization conflicts.
-	return s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
+	return s.db.Write(write.MarkFreeing(ctx), func(ctx context.Context, q preparedStatements) error {
 		done := make(map[string][]int64, 1) // the ids of finished deliveries, by epoch
 		for i := range outcomes {
 			switch o := &outcomes[i]; o.State {
@@ -260,7 +261,7 @@ func (s *eventStore) SaveOutcomes(ctx context.Context, outcomes []model.Outcome)
 func (s *eventStore) saveFailure(ctx context.Context, q preparedStatements, o *model.Outcome) error {
 	attempts, due, parked := o.Attempts, toUnixMicrosOrZero(o.Due), boolToInt(o.State == model.Parked)
 	if s.db.onPostgres {
-		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: s.db.commitSQL.updateFailed, Args: []any{jsonArray([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
+		return storage.WithCommit(ctx, pgdriver.CommitStatement{SQL: s.db.commitSQL.updateFailed, Args: []any{jsonArray([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
 	}
 	return q.exec(ctx, updateFailedSQLite, attempts, due, parked, o.Reason, o.ID)
 }
@@ -270,7 +271,7 @@ func (s *eventStore) saveFailure(ctx context.Context, q preparedStatements, o *m
 func (s *eventStore) deleteDelivered(ctx context.Context, q preparedStatements, ids []int64, epoch string) error {
 	slices.Sort(ids)
 	if s.db.onPostgres {
-		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: s.db.commitSQL.deleteDelivered, Args: []any{jsonArray(ids), epoch}})
+		return storage.WithCommit(ctx, pgdriver.CommitStatement{SQL: s.db.commitSQL.deleteDelivered, Args: []any{jsonArray(ids), epoch}})
 	}
 	// Delete each range of consecutive ids with one statement.
 	for len(ids) > 0 {

@@ -12,7 +12,6 @@ import (
 	"holon/modules/runtime/db/pg/txchain"
 	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/db/writeflag"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery/model"
 )
@@ -255,10 +254,10 @@ func (in *inbox) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int
 		keys = append(keys, ahead...)
 	}
 	if err == nil && len(keys) > 0 {
-		err = in.db.exec(storage.Freeing(ctx), deleteReceipts, jsonArray(keys))
+		err = in.db.exec(write.MarkFreeing(ctx), deleteReceipts, jsonArray(keys))
 	}
 	if err == nil && len(keys) > 0 && len(keys) != limit { // the statement reads all claims, so it runs only with the last batch
-		err = in.db.exec(storage.Freeing(ctx), deleteExpiredClaims)
+		err = in.db.exec(write.MarkFreeing(ctx), deleteExpiredClaims)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("remove expired receipts: %w", err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
@@ -23,7 +24,7 @@ func TestInterruptedHandlerSparesOtherWrites(t *testing.T) {
 		"00001_counts.sql": {Data: []byte("-- +goose Up\nCREATE TABLE counts (n INTEGER);")},
 	}})
 	require.NoError(t, err)
-	log, queries := eventlog.New(db), storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
+	log, queries := eventlog.New(db), storage.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
 	require.NoError(t, db.Open(t.Context()))
 	defer func() { require.NoError(t, db.Close(t.Context())) }()
 
@@ -50,9 +51,9 @@ func TestInterruptedHandlerSparesOtherWrites(t *testing.T) {
 				runtime.Gosched()
 			}
 		}
-		require.NoError(t, queries.Write(t.Context(), func(context.Context, storage.DBTX) error { // so that both share the next transaction
+		require.NoError(t, queries.Write(t.Context(), func(context.Context, sqlconn.DBTX) error { // so that both share the next transaction
 			go func() {
-				written <- queries.Write(t.Context(), func(ctx context.Context, tx storage.DBTX) error {
+				written <- queries.Write(t.Context(), func(ctx context.Context, tx sqlconn.DBTX) error {
 					_, err := tx.ExecContext(ctx, "INSERT INTO counts VALUES (1)")
 					return err
 				})

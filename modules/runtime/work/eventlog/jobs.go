@@ -6,8 +6,8 @@ import (
 	"math"
 	"time"
 
+	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/db/writeflag"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -73,8 +73,8 @@ func (s *jobStore) WriteClaims(ctx context.Context, holder string, claims []*mod
 	var held []model.Claim
 	var handled [][3]string
 	rows := jsonArray(written)
-	// storage.Freeing selects READ COMMITTED, so that competing nodes cause no serialization conflict, and allows the write on a full disk.
-	err := s.db.Write(writeflag.Priority.Set(storage.Freeing(ctx)), func(ctx context.Context, q preparedStatements) (err error) {
+	// write.MarkFreeing selects READ COMMITTED, so that competing nodes cause no serialization conflict, and allows the write on a full disk.
+	err := s.db.Write(writeflag.Priority.Set(write.MarkFreeing(ctx)), func(ctx context.Context, q preparedStatements) (err error) {
 		if len(deleted) > 0 {
 			err = q.exec(ctx, deleteClaims, jsonArray(deleted), holder)
 		}
@@ -117,7 +117,7 @@ func (s *jobStore) RunningJobs(ctx context.Context, subscriber string) ([]model.
 
 // FailJob stores a failure in the claim of an event's job, and returns that job if there is one.
 func (s *jobStore) FailJob(ctx context.Context, subscriber, event, failure string) (jobs []model.RunningJob, err error) {
-	err = s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
+	err = s.db.Write(write.MarkFreeing(ctx), func(ctx context.Context, q preparedStatements) error {
 		jobs, err = queryAll(ctx, q[failJob], scanRunningJob, failure, subscriber, event)
 		return err
 	})

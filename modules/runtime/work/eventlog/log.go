@@ -10,6 +10,7 @@ import (
 	"holon/modules/runtime/db/ownschema"
 	"holon/modules/runtime/db/pg/onlineindex"
 	"holon/modules/runtime/db/pg/periodic"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 )
@@ -102,7 +103,7 @@ func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, maxAbsence t
 
 // prepareStatements prepares the log's statements on db. On SQLite it also loads the highest ids of events and deliveries, so that new ids
 // continue after them.
-func (l *Log) prepareStatements(ctx context.Context, db storage.DBTX) (preparedStatements, error) {
+func (l *Log) prepareStatements(ctx context.Context, db sqlconn.DBTX) (preparedStatements, error) {
 	l.db.combiner, _ = db.(periodic.Combiner) // the connection for reads comes last
 	l.db.indexes, _ = db.(onlineindex.Source)
 	q, err := logSQL.prepareAll(ctx, db, l.db)

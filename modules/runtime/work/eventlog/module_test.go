@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
@@ -40,7 +41,7 @@ type module struct {
 	model.InboxPort
 	model.TimerPort
 	db  *storage.DB
-	sql *storage.Queries[storage.DBTX]
+	sql *storage.Queries[sqlconn.DBTX]
 }
 
 func newModule(t require.TestingT, name, dir string) module {
@@ -51,7 +52,7 @@ func newModule(t require.TestingT, name, dir string) module {
 func moduleWith(t require.TestingT, p storage.Params) module {
 	db, err := storage.New(p)
 	require.NoError(t, err)
-	raw := func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil }
+	raw := func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil }
 	log := eventlog.New(db)
 	ports := log.Ports()
 	return module{log, ports.Log, ports.Admin, ports.Poller, ports.CatchUp, ports.Reconcile, ports.Inbox, ports.Timers, db, storage.Bind(db, raw)}
@@ -88,12 +89,12 @@ func openModule(t testing.TB, dir string) module {
 
 // write runs fn in a transaction.
 func (m module) write(ctx context.Context, fn func(ctx context.Context) error) error {
-	return m.sql.Write(ctx, func(ctx context.Context, _ storage.DBTX) error { return fn(ctx) })
+	return m.sql.Write(ctx, func(ctx context.Context, _ sqlconn.DBTX) error { return fn(ctx) })
 }
 
 // exec runs a statement in the transaction that ctx belongs to, or one of its own.
 func (m module) exec(ctx context.Context, text string, args ...any) error {
-	run := func(ctx context.Context, db storage.DBTX) error {
+	run := func(ctx context.Context, db sqlconn.DBTX) error {
 		_, err := db.ExecContext(ctx, text, args...)
 		return err
 	}
@@ -105,7 +106,7 @@ func (m module) exec(ctx context.Context, text string, args ...any) error {
 
 // count returns the result of a query for a single number.
 func (m module) count(t require.TestingT, ctx context.Context, text string, args ...any) (n int) {
-	require.NoError(t, m.sql.Read(ctx, func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, m.sql.Read(ctx, func(ctx context.Context, db sqlconn.DBTX) error {
 		return db.QueryRowContext(ctx, text, args...).Scan(&n)
 	}))
 	return n

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holon/modules/runtime/db/owntables"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -35,7 +35,7 @@ const oldestOpenKey = "oldest_open_us"
 //   - "receipts": the number of inbox rows, which record handled events
 //   - "oldest_open_us": the time of the oldest event with an unfinished delivery, in microseconds since 1970. It is absent if there is
 //     no such event.
-func Summary(ctx context.Context, db storage.DBTX) (map[string]int64, error) {
+func Summary(ctx context.Context, db sqlconn.DBTX) (map[string]int64, error) {
 	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func Summary(ctx context.Context, db storage.DBTX) (map[string]int64, error) {
 //
 // The result has the counts "open" (pending deliveries), "retrying" (the pending deliveries that were being retried), "parked" and
 // "receipts". It is nil for a file without an event log.
-func PrepareRestoredLog(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int64, error) {
+func PrepareRestoredLog(ctx context.Context, db sqlconn.DBTX, now time.Time) (map[string]int64, error) {
 	counts, err := Summary(ctx, db)
 	if err != nil || counts == nil {
 		return nil, err
@@ -83,7 +83,7 @@ func PrepareRestoredLog(ctx context.Context, db storage.DBTX, now time.Time) (ma
 }
 
 // hasEventLogTables reports whether an SQLite file has the tables of the event log.
-func hasEventLogTables(ctx context.Context, db storage.DBTX) (bool, error) {
+func hasEventLogTables(ctx context.Context, db sqlconn.DBTX) (bool, error) {
 	var tables int
 	err := db.QueryRowContext(ctx,
 		`SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name IN ('events', 'deliveries', 'inbox')`).Scan(&tables)
@@ -100,7 +100,7 @@ const (
 
 // LastEventID returns the id of the newest event that was ever published in a module's SQLite file, even if that event has expired. It returns
 // "" if there was none.
-func LastEventID(ctx context.Context, db storage.DBTX) (event string, err error) {
+func LastEventID(ctx context.Context, db sqlconn.DBTX) (event string, err error) {
 	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return "", err
 	}
@@ -110,7 +110,7 @@ func LastEventID(ctx context.Context, db storage.DBTX) (event string, err error)
 
 // HandledAfter counts the events of other modules that a subscriber has handled, and that are newer than the given event. db is the
 // SQLite file of the subscriber's module.
-func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, afterEventID string) (count int, err error) {
+func HandledAfter(ctx context.Context, db sqlconn.DBTX, subscriber, afterEventID string) (count int, err error) {
 	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return 0, err
 	}
@@ -123,7 +123,7 @@ func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, afterEventID
 const selectSince = `SELECT id, topic, key, version, schema, time, trace, cause, data, '' FROM {events} WHERE id >= $1 ORDER BY id`
 
 // ForEachEventSince calls fn for each event in a module's SQLite file from a time on, oldest first. No module may have the file open.
-func ForEachEventSince(ctx context.Context, db storage.DBTX, from time.Time, fn func(model.Event) error) error {
+func ForEachEventSince(ctx context.Context, db sqlconn.DBTX, from time.Time, fn func(model.Event) error) error {
 	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return err
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 )
 
 // TestPlans checks that the tables which grow to millions of rows are read only in ranges of their keys. Deliveries have no index but
@@ -45,7 +45,7 @@ func TestPlansBesideALongBacklog(t *testing.T) {
 		if !m.db.Shared() {
 			t.Skip("a file has no such plan")
 		}
-		require.NoError(t, m.sql.Write(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+		require.NoError(t, m.sql.Write(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 			for _, text := range []string{
 				`INSERT INTO events SELECT i, 'order.created', i, 0, 1, 0, '', '', 'outlet.far', '' FROM generate_series(1, 10000) AS i`,
 				`INSERT INTO deliveries SELECT i, i, 'outlet.far', i, 0, '', 0, 0, 0, '' FROM generate_series(1, 10000) AS i`,
@@ -67,7 +67,7 @@ func TestPlansBesideALongBacklog(t *testing.T) {
 
 // plan returns the steps of SQLite's query plan for a statement.
 func (m module) plan(t *testing.T, text string) (plan []string) {
-	require.NoError(t, m.sql.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, m.sql.Read(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 		rows, err := db.QueryContext(ctx, "EXPLAIN QUERY PLAN "+text, make([]any, 16)...)
 		if err != nil {
 			return err

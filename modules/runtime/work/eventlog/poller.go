@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/write"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/wake"
 )
@@ -68,7 +68,7 @@ func (p *deliveryPoller) EndLease(ctx context.Context, node string) error {
 	if _, err := p.Heartbeat(ctx, node, 0); err != nil {
 		return err
 	}
-	return wrapError(p.db.exec(storage.Freeing(ctx), deleteExpiredLeases), "delete expired leases")
+	return wrapError(p.db.exec(write.MarkFreeing(ctx), deleteExpiredLeases), "delete expired leases")
 }
 
 // Heartbeat renews a node's lease for delivering events, or ends it if leaseDuration is 0. With the same statement it reads what a
@@ -81,9 +81,9 @@ func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDurati
 	timers := p.db.timerFloor.beginSample(p.db.now())
 	staged := p.staged.current()
 	stagedHorizon, _ := p.staged.horizon.lastCommittedOrAbandonedID()
-	// A heartbeat frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED, so the
+	// A heartbeat frees no disk space. write.MarkFreeing is used for its other effects: the write runs at READ COMMITTED, so the
 	// heartbeats of different nodes cause no serialization conflict, and it is allowed on a full disk.
-	s, err := p.queryState(storage.Freeing(ctx), p.db.Write, "relay lease", upsertHeartbeat, node, leaseDuration.Microseconds(), horizon, epoch,
+	s, err := p.queryState(write.MarkFreeing(ctx), p.db.Write, "relay lease", upsertHeartbeat, node, leaseDuration.Microseconds(), horizon, epoch,
 		timers.from, timers.to, staged.seq, staged.epoch, stagedHorizon)
 	if err != nil {
 		return model.Heartbeat{}, fmt.Errorf("renew the lease of this node's relay: %w", err)

@@ -18,6 +18,7 @@ import (
 
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
@@ -138,7 +139,7 @@ func openRelay(ctx context.Context, t require.TestingT, p storage.Params, to sen
 
 // count publishes the next event of a key, in a transaction that stays open for a while.
 func (r relay) count(ctx context.Context, key string, open time.Duration) error {
-	_, err := r.countWhile(ctx, key, func(db storage.DBTX) error {
+	_, err := r.countWhile(ctx, key, func(db sqlconn.DBTX) error {
 		if open == 0 {
 			return nil
 		}
@@ -149,8 +150,8 @@ func (r relay) count(ctx context.Context, key string, open time.Duration) error 
 }
 
 // countWhile publishes the next event of a key, and returns its number. The transaction stays open until hold returns.
-func (r relay) countWhile(ctx context.Context, key string, hold func(storage.DBTX) error) (n int64, err error) {
-	err = r.sql.Write(ctx, func(ctx context.Context, db storage.DBTX) (err error) {
+func (r relay) countWhile(ctx context.Context, key string, hold func(sqlconn.DBTX) error) (n int64, err error) {
+	err = r.sql.Write(ctx, func(ctx context.Context, db sqlconn.DBTX) (err error) {
 		if n, err = r.countIn(ctx, db, key); err != nil {
 			return err
 		}
@@ -160,7 +161,7 @@ func (r relay) countWhile(ctx context.Context, key string, hold func(storage.DBT
 }
 
 // countIn publishes the next event of a key in a transaction.
-func (r relay) countIn(ctx context.Context, db storage.DBTX, key string) (n int64, err error) {
+func (r relay) countIn(ctx context.Context, db sqlconn.DBTX, key string) (n int64, err error) {
 	err = db.QueryRowContext(ctx, `INSERT INTO counters (key, n) VALUES ($1, 1)
 		ON CONFLICT (key) DO UPDATE SET n = counters.n + 1 RETURNING n`, key).Scan(&n)
 	if err != nil {

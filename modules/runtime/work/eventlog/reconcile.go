@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/db/writeflag"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -252,9 +252,9 @@ func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, eventID, epoch
 	if last, _ := s.savedCheckpoints.Load(name); epoch != "" && last == checkpoint {
 		return nil // the checkpoint is unchanged
 	}
-	// This write frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED, so nodes that
+	// This write frees no disk space. write.MarkFreeing is used for its other effects: the write runs at READ COMMITTED, so nodes that
 	// save the same position cause no serialization conflict, and it is allowed on a full disk.
-	if err := s.db.exec(storage.Freeing(ctx), upsertCheckpoint, name, eventID, epoch); err != nil {
+	if err := s.db.exec(write.MarkFreeing(ctx), upsertCheckpoint, name, eventID, epoch); err != nil {
 		return fmt.Errorf("set the checkpoint of %s: %w", name, err)
 	}
 	s.savedCheckpoints.Store(name, checkpoint)

@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/bus"
@@ -137,7 +137,7 @@ func (m module) forget(ctx context.Context, keys []string) error {
 
 func (m module) parts(t require.TestingT) map[string]int64 {
 	out := make(map[string]int64)
-	require.NoError(t, m.sql.Read(context.Background(), func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, m.sql.Read(context.Background(), func(ctx context.Context, db sqlconn.DBTX) error {
 		rows, err := db.QueryContext(ctx, `SELECT key, version FROM parts`)
 		if err != nil {
 			return err

@@ -23,6 +23,7 @@ import (
 
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -210,7 +211,7 @@ func TestKilledAndFrozenRelays(t *testing.T) {
 
 // countAll publishes the next event of several keys in one transaction.
 func (r relay) countAll(ctx context.Context, from, to int) error {
-	return r.sql.Write(ctx, func(ctx context.Context, db storage.DBTX) error {
+	return r.sql.Write(ctx, func(ctx context.Context, db sqlconn.DBTX) error {
 		for i := from; i < to; i++ {
 			if _, err := r.countIn(ctx, db, fmt.Sprint("key-", i)); err != nil {
 				return err

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -26,7 +26,7 @@ func TestRearm(t *testing.T) {
 	require.NoError(t, m.exec(t.Context(), receipt, old, "fast clock", now.Add(time.Hour).UnixMicro()))
 
 	var before, counts map[string]int64
-	require.NoError(t, m.sql.Write(t.Context(), func(ctx context.Context, db storage.DBTX) (err error) {
+	require.NoError(t, m.sql.Write(t.Context(), func(ctx context.Context, db sqlconn.DBTX) (err error) {
 		if before, err = eventlog.Summary(ctx, db); err == nil {
 			counts, err = eventlog.PrepareRestoredLog(ctx, db, now)
 		}
@@ -54,7 +54,7 @@ func TestRearm(t *testing.T) {
 func TestRearmWithoutALog(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
-	require.NoError(t, m.sql.Write(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, m.sql.Write(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 		_, err := db.ExecContext(ctx, `DROP TABLE deliveries`)
 		require.NoError(t, err)
 		counts, err := eventlog.PrepareRestoredLog(ctx, db, time.Now())
@@ -69,7 +69,7 @@ func TestSummaryReportsOldestOpenEvent(t *testing.T) {
 	m := openModule(t, t.TempDir())
 	committed := m.fill(t, t.Context(), 3, mailer)
 	summary := func() (counts map[string]int64) {
-		require.NoError(t, m.sql.Read(t.Context(), func(ctx context.Context, db storage.DBTX) (err error) {
+		require.NoError(t, m.sql.Read(t.Context(), func(ctx context.Context, db sqlconn.DBTX) (err error) {
 			counts, err = eventlog.Summary(ctx, db)
 			return err
 		}))

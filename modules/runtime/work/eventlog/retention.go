@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/write"
 )
 
 // eventRetention deletes the events that have expired.
@@ -113,7 +113,7 @@ func (r *eventRetention) delete(ctx context.Context, ids []string) error {
 		statements = slices.Insert(statements, 0, deleteEventKeys) // it reads the events
 	}
 	list := jsonArray(ids)
-	return r.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
+	return r.db.Write(write.MarkFreeing(ctx), func(ctx context.Context, q preparedStatements) error {
 		for _, s := range statements {
 			if err := q.exec(ctx, s, list); err != nil {
 				return err

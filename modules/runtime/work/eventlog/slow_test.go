@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -34,7 +34,7 @@ func TestSlowTransactionsDoNotBlockDelivery(t *testing.T) {
 	var writing, slowest sync.WaitGroup
 	came, began := make(chan struct{}), time.Now()
 	slowest.Go(func() {
-		_, err := nodes[0].countWhile(t.Context(), "slowest", func(db storage.DBTX) error {
+		_, err := nodes[0].countWhile(t.Context(), "slowest", func(db sqlconn.DBTX) error {
 			for {
 				if _, err := db.ExecContext(t.Context(), "SELECT pg_sleep(0.1)"); err != nil {
 					return err
@@ -58,7 +58,7 @@ func TestSlowTransactionsDoNotBlockDelivery(t *testing.T) {
 		writing.Go(func() {
 			for range each {
 				key := fmt.Sprint("key-", w)
-				n, err := nodes[w%len(nodes)].countWhile(t.Context(), key, func(db storage.DBTX) error {
+				n, err := nodes[w%len(nodes)].countWhile(t.Context(), key, func(db sqlconn.DBTX) error {
 					_, err := db.ExecContext(t.Context(), "SELECT pg_sleep($1)", random.Float64()*open.Seconds())
 					return err
 				})

@@ -6,7 +6,8 @@ import (
 	"fmt"
 
 	"holon/modules/runtime/db/owntables"
-	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/pg/pgdriver"
+	"holon/modules/runtime/db/write"
 	"holon/modules/storage"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
@@ -61,7 +62,7 @@ func (s *stagingStore) Stage(ctx context.Context, e *model.Event) error {
 	if _, err := s.db.Within(ctx); err != nil {
 		return err
 	}
-	err := storage.WithCommit(ctx, postgres.CommitStatement{SQL: s.db.commitSQL.insertStaged,
+	err := storage.WithCommit(ctx, pgdriver.CommitStatement{SQL: s.db.commitSQL.insertStaged,
 		Args: []any{cmp.Or(e.Timer, s.ids.next()), e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, e.Data}})
 	if err != nil {
 		return err
@@ -74,8 +75,8 @@ func (s *stagingStore) MoveToLog(ctx context.Context, topics []string, limit int
 	committed func(*model.Event, []model.Delivery),
 ) (int, error) {
 	var staged []model.Event
-	// storage.Freeing selects READ COMMITTED. So the rows are read after the lock is taken, and publishers get no serialization conflict.
-	err := s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
+	// write.MarkFreeing selects READ COMMITTED. So the rows are read after the lock is taken, and publishers get no serialization conflict.
+	err := s.db.Write(write.MarkFreeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
 		staged = nil // the function may run again
 		var isLocked bool
 		err = q[tryLockStaged].QueryRowContext(ctx).Scan(&isLocked)

@@ -7,7 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/pg/pgdriver"
+	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/db/writeflag"
 	"holon/modules/storage"
 )
@@ -63,9 +64,9 @@ func (c *standbyConfirmer) confirm(ctx context.Context, db *database, epoch stri
 
 // commitAndReadEpoch commits a write that changes nothing, in one round trip. Like every write, it succeeds only if the standby confirms it.
 func commitAndReadEpoch(ctx context.Context, db *database) (epoch string, err error) {
-	read := postgres.CommitStatement{SQL: db.qualify(selectEpoch.postgres), Row: func(scan func(...any) error) error { return scan(&epoch) }}
-	// storage.Freeing selects READ COMMITTED, and allows the write on a full disk.
-	ctx = writeflag.Priority.Set(storage.Freeing(ctx))
+	read := pgdriver.CommitStatement{SQL: db.qualify(selectEpoch.postgres), Row: func(scan func(...any) error) error { return scan(&epoch) }}
+	// write.MarkFreeing selects READ COMMITTED, and allows the write on a full disk.
+	ctx = writeflag.Priority.Set(write.MarkFreeing(ctx))
 	err = db.Write(ctx, func(ctx context.Context, _ preparedStatements) error { return storage.WithCommit(ctx, read) })
 	return epoch, err
 }

@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
 )
 
 // logSQL lists the SQL statements of the event log. inletSQL lists the statements for messages from brokers and webhooks. Each
@@ -37,7 +37,7 @@ func (set *statementSet) addForSQLite(text string) *perEngineSQL { return set.ad
 func (set *statementSet) addForPostgres(text string) *perEngineSQL { return set.addPerEngine("", text) }
 
 // prepareAll prepares the statements for the engine of db on conn.
-func (set *statementSet) prepareAll(ctx context.Context, conn storage.DBTX, db *database) (q preparedStatements, err error) {
+func (set *statementSet) prepareAll(ctx context.Context, conn sqlconn.DBTX, db *database) (q preparedStatements, err error) {
 	q = make(preparedStatements, len(*set))
 	for _, s := range *set {
 		text := s.sqlite

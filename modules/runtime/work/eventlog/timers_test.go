@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
@@ -104,7 +104,7 @@ func TestRestoredTimerHasOneEffect(t *testing.T) {
 
 			f, office = openCounting(t, order, billing)
 			require.EqualValues(t, 1, fire())
-			require.NoError(t, f.billing.sql.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+			require.NoError(t, f.billing.sql.Read(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 				n, err := eventlog.HandledAfter(ctx, db, countingSubscriber.Name, "")
 				require.Equal(t, 1, n, "the receipt of the timer is no event")
 				return err

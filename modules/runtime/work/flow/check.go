@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -26,8 +27,8 @@ type Obstacle struct {
 type Check struct {
 	Store *Store
 	// DB is a connection to Data, which need not be open. Release is the number that the release would get.
-	Data    storage.Unopened
-	DB      storage.DBTX
+	Data    migrate.Unopened
+	DB      sqlconn.DBTX
 	Release int
 	Report  func(Obstacle)
 	// RenamedModules is described at [Store.SetRenamedModules].

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"time"
 
+	"holon/modules/runtime/db/write"
 	"holon/modules/storage"
 )
 
@@ -60,7 +61,7 @@ func (o origin) update(ctx context.Context, isRestored bool, now time.Time) erro
 // parkIfRestored parks all open runs if their origin is another database, and then makes this one their origin.
 func parkIfRestored(ctx context.Context, s *Store) error {
 	var parked int64
-	err := s.table.transact(storage.Freeing(ctx), func(ctx context.Context) error {
+	err := s.table.transact(write.MarkFreeing(ctx), func(ctx context.Context) error {
 		isRestored, err := s.table.origin.lock(ctx)
 		if err != nil {
 			return err

@@ -9,7 +9,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
 )
 
 const (
@@ -123,13 +123,13 @@ func (l pageList) addTo(r *record) {
 
 // pageReader loads the pages of runs.
 type pageReader struct {
-	db        storage.DBTX
+	db        sqlconn.DBTX
 	selectSQL string
 	// cache lets a run that wakes often read only its new pages. Its keys are flows and keys of runs.
 	cache *lru.Cache[[2]string, pageList]
 }
 
-func newPageReader(db storage.DBTX, qualify func(string) string) pageReader {
+func newPageReader(db sqlconn.DBTX, qualify func(string) string) pageReader {
 	cache, _ := lru.New[[2]string, pageList](maxCachedRuns) // New fails only for a size below 1
 	const query = `SELECT data FROM {holon_flow_runs_pages} WHERE key = $1 AND flow = $2 AND number > $3 AND number <= $4 ORDER BY number`
 	return pageReader{db: db, selectSQL: qualify(query), cache: cache}

@@ -7,7 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/deploy/migrate"
 )
 
 // StoredRun is what a deploy needs to know about a run.
@@ -29,8 +30,8 @@ type StoredSignal struct {
 
 // Reader reads the runs in a database that need not be open. DB is a connection to Data.
 type Reader struct {
-	Data storage.Unopened
-	DB   storage.DBTX
+	Data migrate.Unopened
+	DB   sqlconn.DBTX
 	Now  func() time.Time
 }
 

@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"time"
 
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/db/writeflag"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -119,7 +121,7 @@ func (t *table) survey(ctx context.Context, from int64, now time.Time) (parked i
 func (t *table) deleteExpired(ctx context.Context, from int64, now time.Time, limit int) (last int64, err error) {
 	statement := t.own(`DELETE ` + expiredRuns + ` AND (key, flow) IN (SELECT key, flow ` + expiredRuns + ` ORDER BY expires LIMIT $3) RETURNING expires`)
 	last = from
-	err = forEachRow(storage.Freeing(ctx), t.sql, func(scan scanFunc) error {
+	err = forEachRow(write.MarkFreeing(ctx), t.sql, func(scan scanFunc) error {
 		var expires int64
 		err := scan(&expires)
 		last = max(last, expires)
@@ -153,7 +155,7 @@ func (t *table) scanRecord(scan scanFunc, more ...any) (*record, error) {
 }
 
 // forEachRecord calls fn for each result of a query that selects all columns.
-func (t *table) forEachRecord(ctx context.Context, db storage.DBTX, fn func(*record), query string, args ...any) error {
+func (t *table) forEachRecord(ctx context.Context, db sqlconn.DBTX, fn func(*record), query string, args ...any) error {
 	visit := func(scan scanFunc) error {
 		r, err := t.scanRecord(scan)
 		if err == nil {
@@ -164,7 +166,7 @@ func (t *table) forEachRecord(ctx context.Context, db storage.DBTX, fn func(*rec
 	return forEachRow(ctx, db, visit, query, args...)
 }
 
-func forEachRow(ctx context.Context, db storage.DBTX, fn func(scanFunc) error, query string, args ...any) error {
+func forEachRow(ctx context.Context, db sqlconn.DBTX, fn func(scanFunc) error, query string, args ...any) error {
 	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err

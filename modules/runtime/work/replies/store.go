@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"holon/modules/runtime/db/ownschema"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/write"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/encoding/payload"
@@ -97,7 +99,7 @@ func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 		find = strings.Replace(findSQL, "hashes", "NULL", 1)
 		put = putWithoutHashesSQL
 	}
-	queries := storage.Bind(db, func(ctx context.Context, c storage.DBTX) (q statements, err error) {
+	queries := storage.Bind(db, func(ctx context.Context, c sqlconn.DBTX) (q statements, err error) {
 		for text, into := range map[string]**sql.Stmt{find: &q.find, removeExpiredSQL: &q.removeExpired} {
 			if *into, err = c.PrepareContext(ctx, forTable(text)); err != nil { //nolint:sqlclosecheck // db closes them
 				break
@@ -245,7 +247,7 @@ const (
 
 // Start begins to remove expired replies in the background, until Stop is called.
 func (s *Store) Start(ctx context.Context) error {
-	ctx, s.stopCleanup = context.WithCancel(storage.Freeing(context.WithoutCancel(ctx)))
+	ctx, s.stopCleanup = context.WithCancel(write.MarkFreeing(context.WithoutCancel(ctx)))
 	s.cleanup.Go(func() {
 		s.removeExpired(ctx)
 		wake.Every(ctx, cleanupInterval, s.removeExpired)

@@ -3,18 +3,19 @@ package storedwork
 import (
 	"context"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/deploy/migrate"
 )
 
 // Data is a connection to the data of a module, which need not be open on this node. Its methods take statements in which each table is
 // written as {name}.
 type Data struct {
-	source storage.Unopened
-	conn   storage.DBTX
+	source migrate.Unopened
+	conn   sqlconn.DBTX
 }
 
 // In returns the data of source, as conn sees it. conn may be a transaction.
-func In(source storage.Unopened, conn storage.DBTX) Data { return Data{source: source, conn: conn} }
+func In(source migrate.Unopened, conn sqlconn.DBTX) Data { return Data{source: source, conn: conn} }
 
 // HasTable reports whether the data has a table that this node may read.
 func (d Data) HasTable(ctx context.Context, table string) (bool, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/modules/user"
@@ -65,7 +66,7 @@ type replica struct {
 	core    *core.Core
 	store   core.Stores
 	worker  *links.Worker
-	sql     *storage.Queries[storage.DBTX]
+	sql     *storage.Queries[sqlconn.DBTX]
 	metrics *prometheus.Registry
 }
 
@@ -78,7 +79,7 @@ func (w *testEnv) replica(s links.Settings, server *storage.Server) *replica {
 	require.NoError(t, err)
 	eventlog.New(db) // a migration reads its tables
 	r := &replica{testEnv: w, metrics: prometheus.NewRegistry(), store: store.New(db)}
-	r.sql = storage.Bind(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+	r.sql = storage.Bind(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 	s.ResetTTL, s.VerifyTTL, s.SendTimeout, s.MailsPerIP = 10*time.Minute, 24*time.Hour, 30*time.Second, cmp.Or(s.MailsPerIP, 30)
 	queue, err := links.NewQueue(db, s, log, r.metrics, w.now)
 	require.NoError(t, err)
@@ -158,7 +159,7 @@ func (r *replica) changeEmail(id, email, current string) (user.User, error) {
 
 func (r *replica) exec(statement string) {
 	r.t.Helper()
-	require.NoError(r.t, r.sql.Write(r.t.Context(), func(ctx context.Context, c storage.DBTX) error {
+	require.NoError(r.t, r.sql.Write(r.t.Context(), func(ctx context.Context, c sqlconn.DBTX) error {
 		_, err := c.ExecContext(ctx, statement)
 		return err
 	}))
@@ -166,7 +167,7 @@ func (r *replica) exec(statement string) {
 
 func (r *replica) countRows(table string) (n int) {
 	r.t.Helper()
-	require.NoError(r.t, r.sql.Read(r.t.Context(), func(ctx context.Context, c storage.DBTX) error {
+	require.NoError(r.t, r.sql.Read(r.t.Context(), func(ctx context.Context, c sqlconn.DBTX) error {
 		return c.QueryRowContext(ctx, "SELECT count(*) FROM "+table).Scan(&n)
 	}))
 	return n

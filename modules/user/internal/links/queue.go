@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
@@ -53,7 +54,7 @@ type Queue struct {
 // NewQueue returns a mail queue that is stored in d. Call it before the database is opened.
 func NewQueue(d *storage.DB, s Settings, log *slog.Logger, r prometheus.Registerer, now func() time.Time) (*Queue, error) {
 	m, err := newMetrics(r)
-	queries := storage.Bind(d, func(_ context.Context, c storage.DBTX) (*db.Queries, error) { return db.New(c), nil })
+	queries := storage.Bind(d, func(_ context.Context, c sqlconn.DBTX) (*db.Queries, error) { return db.New(c), nil })
 	return &Queue{settings: s, queries: queries, log: log, metrics: m, now: now}, err
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/links"
@@ -143,7 +144,7 @@ func TestIdleWorkerWritesNothing(t *testing.T) {
 	r.send = func(context.Context, user.Mail) error { return user.ErrUndeliverable }
 	r.requestToken(r.RequestReset, "ada@example.com")
 	changes := func() (n int) {
-		require.NoError(t, r.sql.Write(t.Context(), func(ctx context.Context, c storage.DBTX) error {
+		require.NoError(t, r.sql.Write(t.Context(), func(ctx context.Context, c sqlconn.DBTX) error {
 			return c.QueryRowContext(ctx, "SELECT total_changes()").Scan(&n)
 		}))
 		return n

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/store/db"
 )
@@ -25,7 +25,7 @@ const (
 // importRows reads and writes the table of accounts for an import, as a core.ImportRows.
 type importRows struct {
 	*accountRows
-	conn       storage.DBTX
+	conn       sqlconn.DBTX
 	isPostgres bool
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"holon/modules/order"
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/store/db"
@@ -25,7 +26,7 @@ type orderRows struct {
 	accountCache *storage.Cache[core.Account]
 	pending      *storage.Tally[*pendingOrders]
 	// postgres runs the statements that only PostgreSQL understands. It is nil on SQLite.
-	postgres storage.DBTX
+	postgres sqlconn.DBTX
 }
 
 func (r *orderRows) ApplyLater(ctx context.Context, o core.Order) error {

@@ -15,6 +15,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/write"
 	"holon/modules/storage"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/store/db"
@@ -44,7 +46,7 @@ func New(d *storage.DB) core.Stores {
 		}
 		return t.orders.applyAdjustments(ctx, pending.totals)
 	})
-	prepare := func(ctx context.Context, c storage.DBTX) (*tables, error) {
+	prepare := func(ctx context.Context, c sqlconn.DBTX) (*tables, error) {
 		q, err := db.Prepare(ctx, c)
 		t := &tables{q: q, conn: c, accounts: &accountRows{q, cache}, orders: &orderRows{q: q, oneRow: q, accountCache: cache, pending: tally}}
 		if d.Shared() {
@@ -75,7 +77,7 @@ func New(d *storage.DB) core.Stores {
 // and orders have fields of their own, because they also use the cache of accounts.
 type tables struct {
 	q        *db.Queries
-	conn     storage.DBTX
+	conn     sqlconn.DBTX
 	accounts *accountRows
 	orders   *orderRows
 }
@@ -99,11 +101,11 @@ func newStore[R any](b *databaseQueries, selectTables func(*tables) R) core.Stor
 }
 
 // UpdateToFreeSpace runs a transaction that frees space, so on SQLite it may use the reserve that is kept for a nearly full disk. On
-// PostgreSQL it is the same as Update. Marking the transaction with storage.Freeing there would lower its isolation level to READ
+// PostgreSQL it is the same as Update. Marking the transaction with write.MarkFreeing there would lower its isolation level to READ
 // COMMITTED.
 func (s tableStore[R]) UpdateToFreeSpace(ctx context.Context, fn func(context.Context, R) error) error {
 	if !s.isPostgres {
-		ctx = storage.Freeing(ctx)
+		ctx = write.MarkFreeing(ctx)
 	}
 	return s.Update(ctx, fn)
 }

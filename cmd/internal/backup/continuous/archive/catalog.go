@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"holon/cmd/internal/backup/continuous/target"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 )
 
 // UnreadableGenerationError means that a JSON metadata file of a generation is damaged, or was written in a newer format. A generation is
@@ -122,7 +122,7 @@ func readGeneration(ctx context.Context, dir *target.Target, entries []target.Di
 			err = g.readFile(ctx, e.Name, &g.clockCorrection)
 		case isJSON && kind == "moves":
 			newestMoves = max(newestMoves, e.Name)
-		case isJSON && kind == "left" && storage.IsModule(module):
+		case isJSON && kind == "left" && store.IsModule(module):
 			var left Departure
 			err = g.readFile(ctx, e.Name, &left)
 			g.Departures[module] = left

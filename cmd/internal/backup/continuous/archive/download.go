@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 )
 
 // maxParallelDownloads limits how many modules are downloaded at once, because each download keeps all its files open.
@@ -90,7 +90,7 @@ func (p *RestorePoint) relistFiles(ctx context.Context) error {
 // download restores each module with Litestream.
 func (p *RestorePoint) download(ctx context.Context, dir string, progress ProgressFunc) error {
 	for _, module := range p.Modules {
-		if err := os.Remove(filepath.Join(dir, storage.FileOf(module))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(filepath.Join(dir, store.FileOf(module))); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
@@ -111,7 +111,7 @@ func (p *RestorePoint) download(ctx context.Context, dir string, progress Progre
 	group.SetLimit(maxParallelDownloads)
 	for _, module := range p.Modules {
 		group.Go(func() error {
-			path := filepath.Join(dir, storage.FileOf(module))
+			path := filepath.Join(dir, store.FileOf(module))
 			err := litestream.NewReplicaWithClient(nil, p.index.replicaClient(module, onRead)).Restore(ctx, litestream.RestoreOptions{OutputPath: path, TXID: p.Instant.TXID})
 			if err != nil {
 				return fmt.Errorf("restore module %s from %s: %w", module, p.Generation.Address(), err)
@@ -149,7 +149,7 @@ func (p *RestorePoint) buildManifest(ctx context.Context, dir string) (backup.Ma
 		if err == nil && s.StoreID != g.Stores[module] {
 			err = &backup.DamagedError{Dir: g.Address(), Err: fmt.Errorf("the database of module %s has store id %s, but %s lists %s", module, s.StoreID, GenerationFile, g.Stores[module])}
 		}
-		if errors.Is(err, storage.ErrCorrupt) {
+		if errors.Is(err, store.ErrCorrupt) {
 			err = &backup.DamagedError{Dir: g.Address(), Err: fmt.Errorf("its files pass their checksums, but the database as of %s is damaged: %w", formatTime(p.Instant.At), err)}
 		}
 		if err != nil {

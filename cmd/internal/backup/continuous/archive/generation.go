@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/backup/continuous/target"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/store"
 	"holon/transport/runtime/formats"
 )
 
@@ -177,7 +177,7 @@ func (g *Generation) validate() error {
 		return errors.New("it lists no modules")
 	}
 	for module := range g.Stores {
-		if !storage.IsModule(module) {
+		if !store.IsModule(module) {
 			return fmt.Errorf("%q is not the name of a module", module)
 		}
 	}

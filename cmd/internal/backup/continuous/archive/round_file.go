@@ -7,11 +7,11 @@ import (
 	"github.com/benbjohnson/litestream"
 	"github.com/superfly/ltx"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/sqlite"
 )
 
 // EncodeChanges writes a module's file of one round (batch of changed pages) to w, in Litestream's LTX format.
-func EncodeChanges(w io.Writer, changes storage.Changes, round PointInTime, writerID uint64) error {
+func EncodeChanges(w io.Writer, changes sqlite.Changes, round PointInTime, writerID uint64) error {
 	e, err := ltx.NewEncoder(w)
 	if err != nil {
 		return err

@@ -28,7 +28,7 @@ type ModuleState struct {
 	Unfinished []ID `json:"unfinished,omitempty"`
 	// The fields TXID, At and Closed are set by a clean stop, so that the next start can continue the backup without a new full copy.
 	// TXID and At identify the last uploaded transaction. Closed is a fingerprint of the closed database file
-	// (storage.Changes.Closed).
+	// (sqlite.Changes.Closed).
 	TXID   ltx.TXID  `json:"txid,omitempty"`
 	At     time.Time `json:"at,omitzero"`
 	Closed string    `json:"closed,omitempty"`

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/disk"
 )
 
 const (
@@ -199,7 +199,7 @@ func (t *tempFile) makeDir(dir string) error {
 }
 
 func syncDir(path string) error {
-	if err := storage.SyncDir(path); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) { // some shares cannot sync a folder
+	if err := disk.SyncDir(path); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) { // some shares cannot sync a folder
 		return err
 	}
 	return nil

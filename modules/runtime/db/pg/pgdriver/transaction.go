@@ -259,14 +259,15 @@ func (s *Session) HasFailed(delayed DelayedStatements) bool {
 	return slices.ContainsFunc(s.tx.failed, func(st *pipelineStep) bool { return delayed == nil || slices.Contains(delayed, st) })
 }
 
-// CommitStatement is a statement that is sent in the same round trip as COMMIT. It extends postgres.CommitStatement.
-//
-// Row is called for each row of the result. Proof is a second SQL statement, and Proven are its arguments. This driver never runs
-// Proof. Package storage runs it if the outcome of the commit is unknown, to find out whether the commit has succeeded.
+// CommitStatement is a statement that is sent in the same round trip as COMMIT.
 type CommitStatement struct {
-	SQL    string
-	Args   []any
-	Row    func(scan func(into ...any) error) error
+	SQL  string
+	Args []any
+	// Row is called for each row of the result. It is nil for a statement that returns no rows.
+	Row func(scan func(into ...any) error) error
+	// Proof is an optional test statement, for the case that the response to the commit is lost. It must violate a unique index if the
+	// transaction was committed, and succeed otherwise. An INSERT of the same key is an example. Proven holds the arguments of the
+	// test statement. This driver never runs it; package pg does.
 	Proof  string
 	Proven []any
 	// Values are the context values of the statement's author. A commit that several writes share has no such context.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
 	"holon/transport/status"
@@ -33,7 +34,7 @@ CREATE POLICY own_rows ON invoices USING (tenant = current_setting('app.tenant')
 ALTER VIEW totals SET (security_invoker = true);
 INSERT INTO invoices (number, tenant) VALUES ('1001', 'a');`
 
-func open(t *testing.T, isTesting bool) (*storage.DB, *storage.Queries[storage.DBTX]) {
+func open(t *testing.T, isTesting bool) (*storage.DB, *storage.Queries[sqlconn.DBTX]) {
 	t.Helper()
 	p := storagetest.Params(t.TempDir())
 	p.Migrations = fstest.MapFS{"1_schema.sql": {Data: []byte(schema)}}
@@ -41,7 +42,7 @@ func open(t *testing.T, isTesting bool) (*storage.DB, *storage.Queries[storage.D
 	p.Testing = isTesting
 	db, err := storage.New(p)
 	require.NoError(t, err)
-	queries := storage.Bind(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+	queries := storage.Bind(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.Background())) })
 	return db, queries
@@ -122,7 +123,7 @@ func TestStatementWithoutTenant(t *testing.T) {
 	for _, statement := range []string{`SELECT count(*) FROM totals`, `INSERT INTO tags VALUES ('x', 'red', 'a')`, `DELETE FROM limits`} {
 		_, err := handle.ExecContext(t.Context(), statement)
 		require.ErrorIs(t, err, errNoTenant, statement)
-		err = queries.Write(t.Context(), func(ctx context.Context, q storage.DBTX) error { return storagetest.TryAll(ctx, q, statement) })
+		err = queries.Write(t.Context(), func(ctx context.Context, q sqlconn.DBTX) error { return storagetest.TryAll(ctx, q, statement) })
 		require.ErrorIs(t, err, errNoTenant, statement)
 		require.NoError(t, storagetest.TryAll(storagetest.Tenant.All(t.Context()), handle, statement))
 	}

@@ -3,7 +3,7 @@
 // The writer of the database reports the start and the end of each transaction to a [Tail]. The tail then reads the new commits with a
 // [Reader], and adds their page numbers to the [PageSet] of each follower.
 //
-// The package is holon's machinery, behind storage.Follower.
+// The package is holon's machinery, behind sqlite.Follower.
 package wal
 
 import (

@@ -17,6 +17,9 @@ import (
 
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/runtime/formats"
@@ -27,7 +30,7 @@ var schema = fstest.MapFS{"00001_rows.sql": {Data: []byte("-- +goose Up\nCREATE 
 // Store is a module's real SQLite database, with an event log and a table named rows.
 type Store struct {
 	db  *storage.DB
-	sql *storage.Queries[storage.DBTX]
+	sql *storage.Queries[sqlconn.DBTX]
 }
 
 // NewStore opens an empty store, which is closed when the test ends.
@@ -36,7 +39,7 @@ func NewStore(t testing.TB, module string) *Store {
 	db, err := storage.New(storage.Params{Module: module, Dir: t.TempDir(), Migrations: schema, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	eventlog.New(db)
-	s := &Store{db: db, sql: storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })}
+	s := &Store{db: db, sql: storage.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })}
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	return s
@@ -45,7 +48,7 @@ func NewStore(t testing.TB, module string) *Store {
 // CountRestoredRows counts the rows in a module's database that was restored to dir.
 func CountRestoredRows(t testing.TB, dir, module string) (n int) {
 	t.Helper()
-	require.NoError(t, storage.View(t.Context(), filepath.Join(dir, storage.FileOf(module)), module, func(ctx context.Context, db storage.DBTX) error {
+	require.NoError(t, sqlite.View(t.Context(), filepath.Join(dir, store.FileOf(module)), module, func(ctx context.Context, db sqlconn.DBTX) error {
 		return db.QueryRowContext(ctx, "SELECT count(*) FROM rows").Scan(&n)
 	}))
 	return n
@@ -56,7 +59,7 @@ type Writer struct {
 	*archive.Generation
 	t         testing.TB
 	stores    []*Store
-	followers []*storage.Follower
+	followers []*sqlite.Follower
 	lastTXID  ltx.TXID
 }
 
@@ -104,7 +107,7 @@ func (w *Writer) WriteRounds(count int) {
 func (w *Writer) WritePartialRound(storeCount int) {
 	w.t.Helper()
 	for _, s := range w.stores {
-		require.NoError(w.t, s.sql.Write(w.t.Context(), func(ctx context.Context, db storage.DBTX) error {
+		require.NoError(w.t, s.sql.Write(w.t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
 			_, err := db.ExecContext(ctx, "INSERT INTO rows VALUES (zeroblob(1500))")
 			return err
 		}))
@@ -116,7 +119,7 @@ func (w *Writer) uploadRound(storeCount int) {
 	w.t.Helper()
 	w.lastTXID++
 	files := make([]bytes.Buffer, storeCount)
-	require.NoError(w.t, storage.ReadChanges(w.t.Context(), w.followers, 0, func(all []storage.Changes) error {
+	require.NoError(w.t, sqlite.ReadChanges(w.t.Context(), w.followers, 0, func(all []sqlite.Changes) error {
 		for i, c := range all[:storeCount] {
 			require.NoError(w.t, archive.EncodeChanges(&files[i], c, archive.PointInTime{TXID: w.lastTXID, At: w.TransactionTime(w.lastTXID)}, 0))
 		}
