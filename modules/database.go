@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/fx"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/work/replies"
-	"holon/modules/storage"
 )
 
 // Database gives the module a database of its own. migrations holds its goose migrations, at its root or in a folder named migrations,
@@ -20,11 +20,8 @@ import (
 // The module's constructors can then take a *sql.DB, an *events.Outbox and an *idempotency.Store. A transaction's function
 // may run more than once, and must change nothing outside the database.
 func Database(migrations fs.FS) Option {
-	return adding(sqlHandle, kernel.Storage(migrations, ""))
+	return adding(kernel.Storage(migrations, ""))
 }
-
-// sqlHandle provides the module's *sql.DB, unless a program has added storage.SQL to the module itself.
-var sqlHandle = wiring.Default[*storage.DB](wiring.KeyOf[*sql.DB](), wiring.Provide(storage.SQL))
 
 // Adopt is like [Database], for tables that already exist in a PostgreSQL schema, such as public. The module's SQL finds them by their
 // plain names. holon never migrates that schema, so keep your own migration tool. The module's events are stored in a new schema with
@@ -36,13 +33,13 @@ func Adopt(schema string) Option {
 	if schema == "" {
 		return adding(fx.Error(fmt.Errorf("modules.Adopt needs the name of a schema, such as %q", "public")))
 	}
-	return adding(sqlHandle, kernel.Storage(nil, schema))
+	return adding(kernel.Storage(nil, schema))
 }
 
 // Isolation sets the isolation level of the statements, transactions and event handlers of a module with [Database] or [Adopt], unless
 // they request another. Without it the level is sql.LevelSerializable, whereas PostgreSQL's own default is sql.LevelReadCommitted.
 func Isolation(level sql.IsolationLevel) Option {
-	return adding(wiring.Invoke(func(db *storage.DB) error { return db.SetIsolation(level) }))
+	return adding(wiring.Invoke(func(db *moduledb.DB) error { return db.SetIsolation(level) }))
 }
 
 // SharedCommits lets concurrent work of a module share transactions, so that a busy event key is not limited to one event for each commit.
@@ -54,7 +51,7 @@ func Isolation(level sql.IsolationLevel) Option {
 //   - A handler's INSERT, UPDATE or DELETE may return nil before it has run. If it then fails, the handler runs again and gets the error.
 //   - The work shares now(), the transaction's ID, deferred checks, and settings that SQL functions make. It also shares locks, and so can
 //     deadlock with transactions that lock in a fixed order.
-//   - The statements of storage.WithCommit and the functions of storage.AfterCommit run after all the shared work.
+//   - The functions of storage.AfterCommit run after all the shared work.
 //   - A handler's SET, set_config, temporary tables and session locks are refused.
 //   - Handlers run one after another. On PostgreSQL, those that read may get slower.
 //
@@ -66,7 +63,7 @@ func SharedCommits() Option {
 // ReplyTable makes the module's *idempotency.Store use a table that the module's own migrations have created, with the columns that
 // docs/reference/idempotency.md lists. A new module does not need it, because holon creates the table stored_replies.
 func ReplyTable(name string) Option {
-	return adding(kernel.Replies(func(db *storage.DB, log *slog.Logger) *replies.Store {
+	return adding(kernel.Replies(func(db *moduledb.DB, log *slog.Logger) *replies.Store {
 		return replies.NewOnTable(db, name, log)
 	}))
 }

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/kernel"
@@ -99,11 +100,11 @@ func startFailoverShop(t *testing.T, address string) *failoverShop {
 		}),
 		s.far.module("far", func() {}),
 	}
-	node := modules.Node{Name: "n1", Boot: "boot", DataDir: dir, Dir: dir, Server: func(module string) *storage.Server {
+	node := modules.Node{Name: "n1", Boot: "boot", DataDir: dir, Dir: dir, Server: func(module string) *moduledb.Server {
 		if module == "far" {
 			return nil
 		}
-		return &storage.Server{Database: database}
+		return &moduledb.Server{Database: database}
 	}}
 	p := kernel.Placement{All: kernel.OpenAll(all...), Placed: kernel.Names(kernel.OpenAll(all...)), Delivery: model.DefaultSettings()}
 	p.Delivery.MinFree = 0

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/kernel"
@@ -47,7 +48,7 @@ func TestWaitReturnsNoEndThatTheStandbyLacks(t *testing.T) {
 		modules.Flow(ship, func(r *steps.Run, key string) error { return steps.Exec(r, "pack", pack, key) }))
 	p := kernel.Placement{All: kernel.OpenAll(depot), Placed: []string{depot.Name}, Delivery: model.DefaultSettings()}
 	p.Delivery.MinFree = 0
-	server := func(string) *storage.Server { return &storage.Server{Database: database} }
+	server := func(string) *moduledb.Server { return &moduledb.Server{Database: database} }
 	require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&host),
 		wiring.ExportValues(modules.Node{Name: "n1", Boot: "boot", DataDir: dir, Dir: dir, Server: server}),
 		wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() })))

@@ -14,6 +14,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/modules/storage/steps"
@@ -58,7 +59,7 @@ func callInBackground(t *testing.T, mode modulestest.Mode, vault modules.Module)
 	}
 	var outbox *events.Outbox
 	var runs *steps.Store
-	var db *storage.DB
+	var db *moduledb.DB
 	desk := modules.New(contract.Contract{Module: "desk", Major: 1, Topics: []contract.AnyTopic{wasAsked}},
 		modules.Database(nil), fx.Populate(&outbox, &runs, &db),
 		modules.Job(wasAsked, func(ctx context.Context, _ string, open vaultClient) error { return call(ctx, "job", open) }),
@@ -71,7 +72,7 @@ func callInBackground(t *testing.T, mode modulestest.Mode, vault modules.Module)
 			return []schedule.Schedule{{Name: "desk.check", Cron: "@hourly", Run: func(ctx context.Context) error { return call(ctx, "schedule", open) }}}
 		}))
 	n := modulestest.Start(t, mode, []modules.Module{vault, desk})
-	require.NoError(t, storage.Transact(t.Context(), storage.SQL(db), func(ctx context.Context) error {
+	require.NoError(t, storage.Transact(t.Context(), moduledb.SQL(db), func(ctx context.Context) error {
 		_, err := answerFlow.Start(ctx, runs, "a")
 		return errors.Join(err, outbox.Publish(ctx, wasAsked.Fact("a")))
 	}))

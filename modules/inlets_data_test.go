@@ -17,11 +17,11 @@ import (
 
 	"holon/modules/runtime/backup"
 	"holon/modules/runtime/db/dbcopy"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
@@ -80,8 +80,8 @@ func TestRestoreKeepsReceipts(t *testing.T) {
 }
 
 // newStore returns the database of the module pay, with receipts if it has Inbound topics.
-func newStore(dir string, server *storage.Server, inbound bool) (db *storage.DB, arrivals *eventlog.Arrivals, err error) {
-	db, err = storage.New(storage.Params{
+func newStore(dir string, server *moduledb.Server, inbound bool) (db *moduledb.DB, arrivals *eventlog.Arrivals, err error) {
+	db, err = moduledb.New(moduledb.Params{
 		Module: "pay", Dir: dir, Server: server, Migrations: fstest.MapFS{}, Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
 	})
 	if err != nil {
@@ -101,7 +101,7 @@ func TestCopyKeepsReceipts(t *testing.T) {
 	require.NoError(t, err)
 	copyData := func(way func(*dbcopy.Copier, context.Context, string) (dbcopy.Result, error), inbound bool) {
 		t.Helper()
-		m, err := dbcopy.NewCopier(dbcopy.Params{DataDir: dir, Server: config, Store: func(_, dir string, server *storage.Server) (*storage.DB, error) {
+		m, err := dbcopy.NewCopier(dbcopy.Params{DataDir: dir, Server: config, Store: func(_, dir string, server *moduledb.Server) (*moduledb.DB, error) {
 			db, _, err := newStore(dir, server, inbound)
 			return db, err
 		}})
@@ -132,11 +132,11 @@ func TestCopyKeepsReceipts(t *testing.T) {
 
 func TestOldReceiptsAreDeleted(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, s nodeSetup) {
-		var server *storage.Server
+		var server *moduledb.Server
 		if s.database != "" {
 			config, err := postgres.Parse(s.database)
 			require.NoError(t, err)
-			server = &storage.Server{Database: config}
+			server = &moduledb.Server{Database: config}
 		}
 		db, arrivals, err := newStore(t.TempDir(), server, true)
 		require.NoError(t, err)

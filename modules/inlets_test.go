@@ -17,6 +17,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/kernel"
@@ -183,7 +184,7 @@ func wire(t testing.TB, s nodeSetup) (*node, error) {
 	if s.database != "" {
 		config, err := postgres.Parse(s.database)
 		require.NoError(t, err)
-		own.Server = func(string) *storage.Server { return &storage.Server{Database: config} }
+		own.Server = func(string) *moduledb.Server { return &moduledb.Server{Database: config} }
 	}
 	return n, p.Wire(slog.New(slog.NewTextHandler(n, nil)), wiring.ExportValues(own), wiring.Populate(&n.host), wiring.Export(func() prometheus.Registerer {
 		n.metrics = prometheus.NewRegistry()

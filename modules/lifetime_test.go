@@ -15,10 +15,10 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/rpc"
@@ -28,7 +28,7 @@ import (
 
 // notebook is the table of a toy with a database.
 type notebook struct {
-	q *storage.Queries[sqlconn.DBTX]
+	q *moduledb.Queries[sqlconn.DBTX]
 }
 
 // withNotebook gives a toy a database and its *notebook.
@@ -38,8 +38,8 @@ func withNotebook() modules.Option {
 	}
 }
 
-func newNotebook(db *storage.DB) *notebook {
-	return &notebook{storage.Bind(db, func(_ context.Context, on sqlconn.DBTX) (sqlconn.DBTX, error) { return on, nil })}
+func newNotebook(db *moduledb.DB) *notebook {
+	return &notebook{moduledb.Bind(db, func(_ context.Context, on sqlconn.DBTX) (sqlconn.DBTX, error) { return on, nil })}
 }
 
 func (n *notebook) write(ctx context.Context, text string) error {

@@ -13,8 +13,8 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
 )
@@ -33,7 +33,7 @@ var (
 
 // tower is a module that rings bells at set times, and records the events that it receives.
 type tower struct {
-	sql    *storage.Queries[sqlconn.DBTX]
+	sql    *moduledb.Queries[sqlconn.DBTX]
 	outbox *events.Outbox
 
 	mu       sync.Mutex
@@ -46,9 +46,9 @@ func (w *tower) module() modules.Module {
 		modules.About("bells"),
 		modules.Database(fstest.MapFS{"00001_bell.sql": {Data: []byte("-- +goose Up\nCREATE TABLE bells (id text PRIMARY KEY);\n")}}),
 		modules.Subscribe(ringSubscriber, modules.On(rang, w.receive), modules.On(faded, w.receive)),
-		fx.Invoke(func(d *storage.DB, o *events.Outbox) {
+		fx.Invoke(func(d *moduledb.DB, o *events.Outbox) {
 			w.outbox = o
-			w.sql = storage.Bind(d, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
+			w.sql = moduledb.Bind(d, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 		}))
 }
 

@@ -18,9 +18,9 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/kernel"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/runtime/testkit/testenv"
@@ -48,16 +48,16 @@ var sighted, unwatched = skyTopic("sky.sighted"), skyTopic("sky.unwatched")
 
 // sky is a module that publishes sightings.
 type sky struct {
-	sql    *storage.Queries[sqlconn.DBTX]
+	sql    *moduledb.Queries[sqlconn.DBTX]
 	outbox *events.Outbox
 }
 
 func (s *sky) module() modules.Module {
 	return modules.New(contract.Contract{Module: "sky", Major: 1, Topics: []contract.AnyTopic{sighted, unwatched}},
 		modules.Database(fstest.MapFS{"00001_sky.sql": {Data: []byte("-- +goose Up\nCREATE TABLE stars (id text PRIMARY KEY);\n")}}),
-		fx.Invoke(func(d *storage.DB, o *events.Outbox) {
+		fx.Invoke(func(d *moduledb.DB, o *events.Outbox) {
 			s.outbox = o
-			s.sql = storage.Bind(d, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
+			s.sql = moduledb.Bind(d, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 		}))
 }
 

@@ -13,10 +13,10 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/web"
@@ -31,8 +31,8 @@ func TestErrorsOfConstructorsNameModuleAndRemedy(t *testing.T) {
 	t.Parallel()
 	gateway := modules.New(contract.Contract{Module: "gateway"}, wiring.Invoke(func(kernel.Surfaces) {}))
 	greedy := toy("b", nil, modules.Serve(func(rpc.Link, *cache) *pinger { return nil }, nil))
-	reads := wiring.Invoke(func(db *storage.DB) error {
-		q := storage.Bind(db, func(_ context.Context, on sqlconn.DBTX) (sqlconn.DBTX, error) { return on, nil })
+	reads := wiring.Invoke(func(db *moduledb.DB) error {
+		q := moduledb.Bind(db, func(_ context.Context, on sqlconn.DBTX) (sqlconn.DBTX, error) { return on, nil })
 		return q.Read(t.Context(), func(context.Context, sqlconn.DBTX) error { return nil })
 	})
 	for want, all := range map[string][]modules.Module{

@@ -21,9 +21,9 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/kernel"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
@@ -33,7 +33,7 @@ import (
 // its database. Files in the data dir change the behaviour: "broken" fails the start of gift-card, "slow" delays its stop by 3 s, and
 // "stuck" blocks the stop of the other module.
 func programWithHooks() program.Program {
-	type rows = *storage.Queries[sqlconn.DBTX]
+	type rows = *moduledb.Queries[sqlconn.DBTX]
 	note := func(ctx context.Context, q rows, text string) error {
 		return q.Write(ctx, func(ctx context.Context, on sqlconn.DBTX) error {
 			_, err := on.ExecContext(ctx, "INSERT INTO notes VALUES (?)", text)
@@ -58,8 +58,8 @@ func programWithHooks() program.Program {
 		}}))
 	cards = cards.With(fx.Supply(new(http.Client)),
 		modules.Database(fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes (text text);\n")}}),
-		fx.Provide(func(db *storage.DB, l fx.Lifecycle, n modules.Node) rows {
-			q := storage.Bind(db, func(_ context.Context, on sqlconn.DBTX) (sqlconn.DBTX, error) { return on, nil })
+		fx.Provide(func(db *moduledb.DB, l fx.Lifecycle, n modules.Node) rows {
+			q := moduledb.Bind(db, func(_ context.Context, on sqlconn.DBTX) (sqlconn.DBTX, error) { return on, nil })
 			l.Append(fx.StartStopHook(func(ctx context.Context) error {
 				if has(n, "broken") {
 					return errors.New("the file broken is there")

@@ -24,8 +24,8 @@ import (
 
 	"holon/cmd/internal/backup/topology"
 	"holon/cmd/internal/datadir/moves"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
-	"holon/modules/storage"
 	"holon/transport/runtime/peers/trust"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -143,7 +143,7 @@ func checkKeptTopology(t *testing.T, release string) {
 		require.Equal(t, []string{"order", "target"}, []string{records[0].Module, records[0].To}, name)
 		origins, err := topology.ReadOrigins(filepath.Join(dir, name), []string{"user"})
 		require.NoError(t, err)
-		storeID, err := storage.RecordedStoreID(filepath.Join(dir, name), "user")
+		storeID, err := moduledb.RecordedStoreID(filepath.Join(dir, name), "user")
 		require.NoError(t, err)
 		require.Equal(t, storeID, origins["user"].StoreID, name)
 		require.NotEmpty(t, origins["user"].Peers, name)

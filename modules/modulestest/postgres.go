@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/pgserver"
-	"holon/modules/storage"
 )
 
 // These environment variables configure the tests' database. One selects the engine, SQLite or PostgreSQL, and the other names the
@@ -91,13 +91,13 @@ func dropDatabase(t *testing.T, admin postgres.Config, name string) {
 	}
 }
 
-// postgresConnector returns the value for the field modules.Node.Server: a function that gives each module a storage.Server of its own
+// postgresConnector returns the value for the field modules.Node.Server: a function that gives each module a moduledb.Server of its own
 // for the PostgreSQL database at address. It returns nil if address is empty.
-func postgresConnector(t *testing.T, address string) func(module string) *storage.Server {
+func postgresConnector(t *testing.T, address string) func(module string) *moduledb.Server {
 	t.Helper()
 	if address == "" {
 		return nil
 	}
 	database := parseAddress(t, address)
-	return func(string) *storage.Server { return &storage.Server{Database: database} }
+	return func(string) *moduledb.Server { return &moduledb.Server{Database: database} }
 }

@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/write"
-	"holon/transport/contract"
 )
 
 // AfterCommit calls fn when the transaction that ctx belongs to is on disk, and never after a rollback. fn must not block. On SQLite
@@ -18,17 +16,5 @@ func AfterCommit(ctx context.Context, fn func()) error {
 		return fmt.Errorf("wait for a commit: %w", write.ErrNoTransaction)
 	}
 	r.AfterCommit = append(r.AfterCommit, fn)
-	return nil
-}
-
-// WithCommit sends a statement together with the commit of the transaction that ctx belongs to, which saves a round trip. It works
-// only on PostgreSQL.
-func WithCommit(ctx context.Context, statement pgdriver.CommitStatement) error {
-	r := write.RequestOf(ctx)
-	if r == nil || !r.Gate.OnPostgres {
-		return fmt.Errorf("write with a commit: %w", write.ErrNoTransaction)
-	}
-	statement.Values = contract.EncodedValuesOf(ctx)
-	r.CommitStatements = append(r.CommitStatements, statement)
 	return nil
 }

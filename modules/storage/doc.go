@@ -4,18 +4,13 @@
 // A commit is durable, only one process opens an SQLite file, and a full disk causes an error but never a loss. The package does not
 // interpret the stored data, and builds no queries.
 //
-// # Names for module authors
-//
-// Most modules need only these names:
-//
 //   - [Transact] runs a function in a transaction, and [InTx] publishes events in a transaction from BeginTx.
 //   - [TransactAt] takes an isolation level.
 //   - [ExecOne] changes exactly one row, and saves round trips on PostgreSQL. [OneRow] does so for sqlc.
 //   - [Select] reads all rows of a query.
 //   - [AfterCommit] runs a function after the commit.
 //   - [UniqueKey] and [IsUnique] recognize a violated unique key.
-//   - [DB] is the database behind the *sql.DB, which [SQL] returns. [DB.Shared] means "on PostgreSQL", where several nodes can share the
-//     module's data.
+//   - [DB] tells the engine, and [SQL] returns its *sql.DB.
 //   - [NewTally] and [Tally] collect changes, and write them once at the end of a transaction.
 //
 // # Rules for write functions
@@ -24,9 +19,9 @@
 // has returned nil is on disk, and visible to every read that starts afterwards.
 //
 // On SQLite a write function runs on a goroutine of this package, and blocks all other writes of its module. It must wait for nothing but
-// its own statements, must not keep the queries that it was given, and must close the rows that it opens. A deferred foreign key or a
-// ROLLBACK clause can fail a whole transaction. So in a module that uses either, each write has its own transaction and its own sync.
+// its own statements, and must close the rows that it opens. A deferred foreign key or a ROLLBACK clause can fail a whole transaction.
+// So in a module that uses either, each write has its own transaction and its own sync.
 //
-// The exact rules are in docs/reference/transactions.md, docs/reference/migrations.md and docs/reference/column-types.md. To change this
-// package, begin at internal/engine/doc.go, which lists the packages behind it.
+// The exact rules are in docs/reference/transactions.md, docs/reference/migrations.md and docs/reference/column-types.md. The workings
+// begin at modules/runtime/db/moduledb.
 package storage

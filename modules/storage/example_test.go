@@ -8,13 +8,14 @@ import (
 	"os"
 	"testing/fstest"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/storage"
 )
 
 func ExampleTransact() {
-	db, closeDB := openAuthors() // in a module, a constructor takes the *storage.DB and calls storage.SQL
+	db, closeDB := openAuthors() // in a module, a constructor takes the *sql.DB
 	defer closeDB()
-	handle := storage.SQL(db)
+	handle := moduledb.SQL(db)
 	ctx := context.Background()
 
 	add := func(names ...string) error {
@@ -45,7 +46,7 @@ func ExampleAfterCommit() {
 
 	committed := make(chan string, 2) // the function must not block
 	for _, outcome := range []error{errors.New("roll back"), nil} {
-		_ = storage.Transact(context.Background(), storage.SQL(db), func(ctx context.Context) error {
+		_ = storage.Transact(context.Background(), moduledb.SQL(db), func(ctx context.Context) error {
 			return errors.Join(storage.AfterCommit(ctx, func() { committed <- fmt.Sprint("outcome: ", outcome) }), outcome)
 		})
 	}
@@ -54,7 +55,7 @@ func ExampleAfterCommit() {
 }
 
 // openAuthors opens a database in a temporary folder, as modules.Storage does in the data dir.
-func openAuthors() (db *storage.DB, closeDB func()) {
+func openAuthors() (db *moduledb.DB, closeDB func()) {
 	check := func(err error) {
 		if err != nil {
 			panic(err)
@@ -62,7 +63,7 @@ func openAuthors() (db *storage.DB, closeDB func()) {
 	}
 	dir, err := os.MkdirTemp("", "example")
 	check(err)
-	db, err = storage.New(storage.Params{Module: "author", Dir: dir, Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
+	db, err = moduledb.New(moduledb.Params{Module: "author", Dir: dir, Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
 		"00001_authors.sql": {Data: []byte("-- +goose Up\nCREATE TABLE authors (name text PRIMARY KEY);\n")},
 	}})
 	check(err)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -27,7 +28,7 @@ func newTags(g storagetest.Tagger) (tally *storage.Tally[map[string]string], wri
 }
 
 func TestTallyIsWrittenAtTheEnd(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		s, g := storagetest.OpenTagged(t, p)
 		tally, written := newTags(g)
 		write := func(tags map[string]string, end error) error {
@@ -59,7 +60,7 @@ func TestTallyIsWrittenAtTheEnd(t *testing.T) {
 }
 
 func TestTallyKeepsTenantsApart(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		s, _ := storagetest.OpenTagged(t, p)
 		tenant, written := contract.ContextValue[string]{Name: "tenant"}, make(map[string]int)
 		tally := storage.NewTally(func() *int { return new(int) }, func(ctx context.Context, sum *int) error {

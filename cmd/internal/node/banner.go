@@ -23,7 +23,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 )
 
 // startupBanner has the facts that a node prints and logs once it is ready.
@@ -31,7 +31,7 @@ type startupBanner struct {
 	settings *settings.Settings
 	node     modules.Node
 	cluster  *cluster.Cluster
-	stores   []*storage.DB
+	stores   []*moduledb.DB
 	// backup is the status of the continuous backup. It is nil if backup.to is not set.
 	backup *admin.ContinuousBackup
 	// scheme is "http" or "https", for the public port. waitingFor names what the node needs from other nodes before it can serve, and
@@ -245,7 +245,7 @@ func (b startupBanner) describeStorage() (files string, servers []string) {
 	for _, where := range slices.Sorted(maps.Keys(at)) {
 		servers = append(servers, fmt.Sprintf("%s   (PostgreSQL, data of %s)", where, strings.Join(at[where], ", ")))
 	}
-	if len(servers) > 0 && !slices.ContainsFunc(b.stores, func(d *storage.DB) bool { return !d.Shared() }) {
+	if len(servers) > 0 && !slices.ContainsFunc(b.stores, func(d *moduledb.DB) bool { return !d.Shared() }) {
 		return "this node's own files", servers
 	}
 	return "SQLite, synced to disk before each response", servers

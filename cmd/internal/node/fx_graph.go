@@ -18,9 +18,9 @@ import (
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/order"
 	"holon/modules/registry"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/transport/contract"
 	"holon/transport/rpc"
@@ -117,7 +117,7 @@ func newMetricsRegistry() (*prometheus.Registry, prometheus.Registerer, promethe
 
 // registerNodeMetrics registers the metrics that belong to no module: the program's version, and the number of PostgreSQL connections
 // in use.
-func registerNodeMetrics(to prometheus.Registerer, p program.Program, n modules.Node, stores func() []*storage.DB) error {
+func registerNodeMetrics(to prometheus.Registerer, p program.Program, n modules.Node, stores func() []*moduledb.DB) error {
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "holon_build_info", Help: "Always 1; the labels are the name and the version of the program.",
 		ConstLabels: prometheus.Labels{"program": p.Name, "version": p.Version},
@@ -128,7 +128,7 @@ func registerNodeMetrics(to prometheus.Registerer, p program.Program, n modules.
 
 // postgresConnectionUsage returns how many PostgreSQL connections are in use, and how many are allowed. All modules of the node share one
 // connection pool. The result is nil if no module is on PostgreSQL.
-func postgresConnectionUsage(n modules.Node, stores []*storage.DB) []capacity.Use {
+func postgresConnectionUsage(n modules.Node, stores []*moduledb.DB) []capacity.Use {
 	for _, d := range stores {
 		if d.Shared() {
 			used, limit := n.Server(d.Module()).Database.Connections()

@@ -18,10 +18,10 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/modules/storage"
 	"holon/transport/web"
 )
 
@@ -104,14 +104,14 @@ func AdoptedSchemas(s *settings.Settings) (map[string]string, error) {
 }
 
 // closeUnopenedStores is needed because a *sql.DB has a goroutine, even if it was never used.
-func closeUnopenedStores(stores []*storage.DB) (err error) {
+func closeUnopenedStores(stores []*moduledb.DB) (err error) {
 	for _, d := range stores {
 		err = errors.Join(err, d.Close(context.Background()))
 	}
 	return err
 }
 
-func storeModuleNames(stores []*storage.DB) []string {
+func storeModuleNames(stores []*moduledb.DB) []string {
 	names := make([]string, len(stores))
 	for i, d := range stores {
 		names[i] = d.Module()
@@ -121,7 +121,7 @@ func storeModuleNames(stores []*storage.DB) []string {
 
 // UnopenedStore returns a module's database without opening it. The argument server names the PostgreSQL server. If it is nil, the
 // database is an SQLite file in dataDir. The caller must close the database, even if it never opens it.
-func UnopenedStore(s *settings.Settings, module, dataDir string, server *storage.Server) (*storage.DB, error) {
+func UnopenedStore(s *settings.Settings, module, dataDir string, server *moduledb.Server) (*moduledb.DB, error) {
 	if server != nil {
 		server = new(*server)
 		server.Program = program.GoModulePath()
@@ -130,17 +130,17 @@ func UnopenedStore(s *settings.Settings, module, dataDir string, server *storage
 	if err != nil {
 		return nil, err
 	}
-	at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == module })
+	at := slices.IndexFunc(stores, func(d *moduledb.DB) bool { return d.Module() == module })
 	if at < 0 {
 		return nil, errors.Join(fmt.Errorf("module %s keeps no data", module), closeUnopenedStores(stores))
 	}
 	return stores[at], closeUnopenedStores(slices.Concat(stores[:at], stores[at+1:]))
 }
 
-func newUnopenedStores(s *settings.Settings, dataDir string, server *storage.Server) ([]*storage.DB, error) {
+func newUnopenedStores(s *settings.Settings, dataDir string, server *moduledb.Server) ([]*moduledb.DB, error) {
 	var host *kernel.Host
 	n := modules.Node{
-		Name: "inspected", Program: s.Program.Name, Version: s.Program.Version, DataDir: dataDir, Server: func(string) *storage.Server { return server },
+		Name: "inspected", Program: s.Program.Name, Version: s.Program.Version, DataDir: dataDir, Server: func(string) *moduledb.Server { return server },
 	}
 	if err := buildFxGraph(s, n, slog.New(slog.DiscardHandler), wiring.Populate(&host)); err != nil {
 		return nil, err

@@ -13,12 +13,12 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/db/disk"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 )
 
 // explainStorageError extends a database error of a failed start with the command that the operator should run next. It returns other
 // errors unchanged.
-func explainStorageError(err error, s *settings.Settings, stores []*storage.DB) error {
+func explainStorageError(err error, s *settings.Settings, stores []*moduledb.DB) error {
 	return ondemand.AddRestoreAdvice(ondemand.AddAdviceForMovedDatabase(settings.ExplainDatabaseError(err, s), s), s.Config.Data.Dir, storeModuleNames(stores))
 }
 

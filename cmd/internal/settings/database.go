@@ -12,15 +12,15 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs/runtime/loader"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 // NewPostgresServerLookup returns a function that gives the PostgreSQL server of a module, or nil for a module on SQLite. The function
 // itself is nil if no database is configured.
-func NewPostgresServerLookup(s *Settings) (func(module string) *storage.Server, error) {
+func NewPostgresServerLookup(s *Settings) (func(module string) *moduledb.Server, error) {
 	if s.Config.Database == "" {
 		return nil, nil
 	}
@@ -34,7 +34,7 @@ func NewPostgresServerLookup(s *Settings) (func(module string) *storage.Server, 
 				strings.Join(s.Program.ModuleNames(), ", "))}
 		}
 	}
-	server := storage.Server{
+	server := moduledb.Server{
 		Database: database.WithConnections(s.Config.DatabaseConnections).WithStatementTimeout(s.Config.DatabaseTimeout),
 		Prefix:   s.Config.DatabasePrefix, Program: program.GoModulePath(), Joining: len(s.Config.Join) > 0, StopsOlderNodes: s.Config.DatabaseStopOlder,
 	}
@@ -43,7 +43,7 @@ func NewPostgresServerLookup(s *Settings) (func(module string) *storage.Server, 
 			return nil, &exit.Error{Code: exit.Config, Text: "database_prefix: " + err.Error()}
 		}
 	}
-	return func(module string) *storage.Server {
+	return func(module string) *moduledb.Server {
 		if some := s.Config.DatabaseModules; len(some) > 0 && !slices.Contains(some, module) {
 			return nil
 		}

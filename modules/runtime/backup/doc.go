@@ -6,7 +6,7 @@
 //
 // # Taking a backup
 //
-//  1. All writers pause while storage.TakeCut opens a read transaction in every store. Each transaction keeps seeing its store as of that
+//  1. All writers pause while moduledb.TakeCut opens a read transaction in every store. Each transaction keeps seeing its store as of that
 //     instant, and the writers continue.
 //  2. SQLite's backup API copies the stores from these transactions.
 //  3. The copies are synced, read again and fully checked, and their rows are counted.

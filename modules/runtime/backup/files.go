@@ -16,8 +16,8 @@ import (
 	"syscall"
 
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 // createFile creates a file with mode 0600, calls write, sets the owner and syncs the file. The caller must sync the folder.
@@ -111,7 +111,7 @@ func explainFullDisk(dir string, err error) error {
 // moduleFileNames returns the names of a module's files, the database first.
 func moduleFileNames(module string) []string {
 	names := []string{store.FileOf(module)}
-	for _, suffix := range storage.Suffixes {
+	for _, suffix := range moduledb.Suffixes {
 		names = append(names, store.FileOf(module)+suffix)
 	}
 	return names
@@ -119,7 +119,7 @@ func moduleFileNames(module string) []string {
 
 // isDatabaseFile reports whether name belongs to a module's database or to one of its journal files.
 func isDatabaseFile(name string) bool {
-	for _, suffix := range append(storage.Suffixes[:], "") {
+	for _, suffix := range append(moduledb.Suffixes[:], "") {
 		if module, ok := strings.CutSuffix(name, store.FileOf("")+suffix); ok && store.IsModule(module) {
 			return true
 		}

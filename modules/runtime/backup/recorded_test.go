@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -54,7 +54,7 @@ func TestRestoreOfALostStore(t *testing.T) {
 				require.ErrorAs(t, newStore(t, module, a.Dir()).DB.Open(t.Context()), &lost)
 			}
 			// The recorded store need not be the one in the backup.
-			require.NoError(t, storage.RecordStore(a.Dir(), "beta", "01900000-0000-7000-8000-000000000000"))
+			require.NoError(t, moduledb.RecordStore(a.Dir(), "beta", "01900000-0000-7000-8000-000000000000"))
 			r, err := backup.Restore(t.Context(), backup.RestoreParams{From: p.To, DataDir: a.Dir(), Replace: replace})
 			require.NoError(t, err)
 			require.Empty(t, r.Replaced)
@@ -119,7 +119,7 @@ func TestRestoreOfALostStoreIsFinished(t *testing.T) {
 			_, _, p := storesWithBackup(t)
 			dir := t.TempDir()
 			for _, module := range []string{"alpha", "beta"} {
-				require.NoError(t, storage.RecordStore(dir, module, "01900000-0000-7000-8000-000000000000"))
+				require.NoError(t, moduledb.RecordStore(dir, module, "01900000-0000-7000-8000-000000000000"))
 			}
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "alpha.store.new"), []byte("{"), 0o600))
 			request := backup.RestoreParams{From: p.To, DataDir: dir}

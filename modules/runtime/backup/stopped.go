@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 // StoppedModules names modules in a data dir that no node is running.
@@ -29,12 +29,12 @@ type StoppedModules struct {
 // them.
 //
 // With s.Move, the modules' files are then moved to the folder replacedDir. If only that step fails, the backup is complete. The other
-// errors are those of Take and storage.CutStopped.
+// errors are those of Take and moduledb.CutStopped.
 func TakeStopped(ctx context.Context, p Params, s StoppedModules) (m Manifest, replacedDir string, err error) {
 	if p.owner, err = disk.FileOwnerOf(s.DataDir); err != nil {
 		return Manifest{}, "", fmt.Errorf("take a backup: %w", err)
 	}
-	err = storage.CutStopped(ctx, s.DataDir, s.Modules, func(stores []*storage.DB, cut *sqlite.Cut) (err error) {
+	err = moduledb.CutStopped(ctx, s.DataDir, s.Modules, func(stores []*moduledb.DB, cut *sqlite.Cut) (err error) {
 		p.Stores, p.stoppedCut = stores, cut
 		if m, err = Take(ctx, p); err != nil || !s.Move {
 			return err
@@ -53,7 +53,7 @@ func TakeStopped(ctx context.Context, p Params, s StoppedModules) (m Manifest, r
 // The files <module>.store, which hold the databases' IDs, stay in place. A node of any release then reports the databases as missing,
 // instead of creating empty databases.
 func moveToReplacedDir(dataDir string, m Manifest, owner disk.FileOwner) (string, error) {
-	name, err := storage.MakeReplacedDir(dataDir)
+	name, err := moduledb.MakeReplacedDir(dataDir)
 	if err != nil {
 		return "", err
 	}
@@ -62,9 +62,9 @@ func moveToReplacedDir(dataDir string, m Manifest, owner disk.FileOwner) (string
 		return "", err
 	}
 	for _, s := range m.Stores {
-		recordedID, err := storage.RecordedStoreID(dataDir, s.Module)
+		recordedID, err := moduledb.RecordedStoreID(dataDir, s.Module)
 		if err == nil && recordedID == "" { // a full disk kept the node from recording the ID
-			err = storage.RecordServerStore(dataDir, s.Module, s.StoreID, "")
+			err = moduledb.RecordServerStore(dataDir, s.Module, s.StoreID, "")
 		}
 		if err != nil {
 			return "", err

@@ -9,8 +9,8 @@ import (
 
 	"holon/modules/runtime/backup"
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -83,7 +83,7 @@ func TestTakeStoppedRefuses(t *testing.T) {
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "beta.db"), file, 0o600))
 		}, new(*store.CorruptError)},
 		"another store": {func(t *testing.T, dir string) {
-			require.NoError(t, storage.RecordStore(dir, "beta", "another"))
+			require.NoError(t, moduledb.RecordStore(dir, "beta", "another"))
 		}, new(*store.OtherStoreError)},
 		"half restored": {func(t *testing.T, dir string) {
 			require.NoError(t, os.Mkdir(store.RestoreDir(dir), 0o700))

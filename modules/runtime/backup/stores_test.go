@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -28,17 +28,17 @@ CREATE INDEX rows_by_body ON rows (body, n);
 
 // testStore is a module's open database with an event log.
 type testStore struct {
-	*storage.DB
+	*moduledb.DB
 	*eventlog.Log
-	sql *storage.Queries[sqlconn.DBTX]
+	sql *moduledb.Queries[sqlconn.DBTX]
 }
 
 func newStore(t testing.TB, module, dir string) testStore {
 	t.Helper()
-	db, err := storage.New(storage.Params{Module: module, Dir: dir, Migrations: schema, Log: slog.New(slog.DiscardHandler)})
+	db, err := moduledb.New(moduledb.Params{Module: module, Dir: dir, Migrations: schema, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	raw := func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil }
-	return testStore{DB: db, Log: eventlog.New(db), sql: storage.Bind(db, raw)}
+	return testStore{DB: db, Log: eventlog.New(db), sql: moduledb.Bind(db, raw)}
 }
 
 // openStore opens a store and closes it at the end of the test.

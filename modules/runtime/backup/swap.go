@@ -10,8 +10,8 @@ import (
 	"slices"
 
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 // fileSwapPlan describes the last phase of a restore, in which the copies in the staging folder replace the live files. It is saved as
@@ -34,7 +34,7 @@ const unsavedSuffix = ".new"
 // hasOldFiles is true, save first creates the folder to which the old files will move.
 func (p *fileSwapPlan) save(r *restorer, hasOldFiles bool) (err error) {
 	if hasOldFiles {
-		if p.Replaced, err = storage.MakeReplacedDir(r.DataDir); err != nil {
+		if p.Replaced, err = moduledb.MakeReplacedDir(r.DataDir); err != nil {
 			return err
 		}
 		defer func() {
@@ -101,7 +101,7 @@ func (p *fileSwapPlan) installRestoredModule(r *restorer, module string) error {
 	if err := r.beforeStep("remember " + module); err != nil {
 		return err
 	}
-	return storage.RecordStore(r.DataDir, module, p.Stores[i].StoreID)
+	return moduledb.RecordStore(r.DataDir, module, p.Stores[i].StoreID)
 }
 
 // replaceDatabaseFiles moves a module's old files aside, and then moves the restored file into their place. It syncs the folder in between.

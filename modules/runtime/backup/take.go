@@ -11,16 +11,16 @@ import (
 	"time"
 
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 // Params are the arguments of Take.
 type Params struct {
 	// Stores are the open databases to copy, all as of one instant.
-	Stores []*storage.DB
+	Stores []*moduledb.DB
 	// To is the folder for the backup. It must be empty or not exist yet, and its parent must exist.
 	To string
 	// Node and Version are written into the manifest.
@@ -102,7 +102,7 @@ func writeBackup(ctx context.Context, p Params, t *targetDir) (Manifest, error) 
 func copyDatabases(ctx context.Context, p Params, t *targetDir) (_ Manifest, err error) {
 	cut := p.stoppedCut
 	if cut == nil {
-		if cut, err = storage.TakeCut(ctx, p.Stores); err != nil {
+		if cut, err = moduledb.TakeCut(ctx, p.Stores); err != nil {
 			return Manifest{}, err
 		}
 	}

@@ -17,9 +17,9 @@ import (
 
 	"holon/modules/runtime/backup"
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -319,7 +319,7 @@ func TestTakeOfADamagedStore(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.NoError(t, db.Close())
-	p.Stores = []*storage.DB{openStore(t, "alpha", dir).DB}
+	p.Stores = []*moduledb.DB{openStore(t, "alpha", dir).DB}
 	second := p
 	second.To += "-2"
 	_, err = backup.Take(t.Context(), second)

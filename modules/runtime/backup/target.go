@@ -13,8 +13,8 @@ import (
 	"syscall"
 
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 // targetDir is the folder that a backup is written to. The files go into partialDir, which is renamed to dir when the backup is
@@ -183,7 +183,7 @@ func isLockUnsupported(err error) bool {
 }
 
 // checkTargetDir returns a *TargetError if dir cannot become a backup, for example because it is not empty or its name is reserved.
-func checkTargetDir(dir string, stores []*storage.DB) error {
+func checkTargetDir(dir string, stores []*moduledb.DB) error {
 	parent, err := os.Stat(filepath.Dir(dir))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -9,11 +9,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/modules/broker"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/messaging/inlets"
 	"holon/modules/runtime/messaging/outlets"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/bus"
@@ -106,7 +106,7 @@ func newInletHub(p Placement, metrics prometheus.Registerer) (*inlets.Hub, error
 // message's ID in a table, to detect duplicates. Only a module that accepts such messages (Module.Inbound) gets the table, so that
 // other modules' databases keep their format.
 func newModuleInlets(
-	m enclosingModule, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *delivery.Outbox, log *slog.Logger,
+	m enclosingModule, p Placement, n Node, hub *inlets.Hub, db *moduledb.DB, store *eventlog.Log, outbox *delivery.Outbox, log *slog.Logger,
 ) (*inlets.ModuleInlets, error) {
 	params := inlets.ModuleInletsParams{
 		Topics: m.Inbound, Subscribers: p.subscribers(), Outbox: outbox, Tenants: m.Tenants.Sources,

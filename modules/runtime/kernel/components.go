@@ -6,11 +6,11 @@ import (
 
 	"go.uber.org/fx"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/inlets"
 	"holon/modules/runtime/messaging/watching"
-	"holon/modules/storage"
 	"holon/transport/rpc"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/consumer"
@@ -22,7 +22,7 @@ import (
 type moduleComponents struct {
 	fx.In
 
-	Stores       []*storage.DB          `group:"stores"`
+	Stores       []*moduledb.DB         `group:"stores"`
 	Releases     []*release.Store       `group:"releases"`
 	Methods      []moduleMethods        `group:"offers"`
 	Runners      []moduleRunner         `group:"runners"`
@@ -37,7 +37,7 @@ type moduleComponents struct {
 // collects their components in the same lists.
 func (c moduleComponents) byModule() map[string]*moduleComponents {
 	all := make(map[string]*moduleComponents)
-	splitByModule(all, c.Stores, (*storage.DB).Module, func(p *moduleComponents) *[]*storage.DB { return &p.Stores })
+	splitByModule(all, c.Stores, (*moduledb.DB).Module, func(p *moduleComponents) *[]*moduledb.DB { return &p.Stores })
 	splitByModule(all, c.Releases, (*release.Store).Module, func(p *moduleComponents) *[]*release.Store { return &p.Releases })
 	splitByModule(all, c.Methods, func(o moduleMethods) string { return o.module }, func(p *moduleComponents) *[]moduleMethods { return &p.Methods })
 	splitByModule(all, c.Runners, func(r moduleRunner) string { return r.module }, func(p *moduleComponents) *[]moduleRunner { return &p.Runners })

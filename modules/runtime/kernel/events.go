@@ -8,11 +8,11 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/fx"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/outlets"
 	"holon/modules/runtime/messaging/watching"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
@@ -60,7 +60,7 @@ type eventDependencies struct {
 
 // newOutbox constructs the outbox of a module that has a database. moduleRunList.startRelays starts its relay, and
 // moduleRunList.stopRelays stops it.
-func newOutbox(owner enclosingModule, params eventDependencies, db *storage.DB, store *eventlog.Log, outletPublisher *outlets.Publisher) (*delivery.Outbox, error) {
+func newOutbox(owner enclosingModule, params eventDependencies, db *moduledb.DB, store *eventlog.Log, outletPublisher *outlets.Publisher) (*delivery.Outbox, error) {
 	var publisher model.Publisher = params.Direct
 	if outletPublisher != nil {
 		publisher = outletPublisher

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 )
 
 // errDiskLow is the health error of a module whose disk is nearly full. The module then refuses ordinary application writes.
@@ -70,7 +70,7 @@ func (h healthChecker) checkModules(ctx context.Context) map[string]error {
 // databaseHealthChecker checks that a database is writable. Concurrent callers share one check, so that goroutines do not pile up on a disk that
 // hangs. The database's Close waits for a check that is still running.
 type databaseHealthChecker struct {
-	store *storage.DB
+	store *moduledb.DB
 
 	mu      sync.Mutex
 	current *runningDatabaseCheck // nil while no check is in flight

@@ -13,13 +13,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel/runmetrics"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/inlets"
 	"holon/modules/runtime/messaging/watching"
 	"holon/modules/runtime/work/flow"
-	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/rpc"
 	"holon/transport/runtime/delivery"
@@ -101,7 +101,7 @@ func (h *Host) CheckStores(ctx context.Context) (release.Report, error) {
 //
 // ClaimHomes calls claimHome for all databases concurrently, to get the agreement of the other nodes. If claimHome is nil, the other
 // nodes are not consulted.
-func (h *Host) ClaimHomes(ctx context.Context, claimHome func(context.Context, *storage.DB) error) error {
+func (h *Host) ClaimHomes(ctx context.Context, claimHome func(context.Context, *moduledb.DB) error) error {
 	h.claimHome = claimHome
 	return h.runs.modulesOnNode().claimDatabaseOwnership(ctx, claimHome)
 }
@@ -266,8 +266,8 @@ func (h *Host) StoreOpenProgress() (module, progress string) {
 }
 
 // Stores returns the databases of this node's modules, sorted by module. The database of a stopped module is closed. The module gets a
-// new *storage.DB when it restarts.
-func (h *Host) Stores() []*storage.DB { return h.runs.modulesOnNode().stores() }
+// new *moduledb.DB when it restarts.
+func (h *Host) Stores() []*moduledb.DB { return h.runs.modulesOnNode().stores() }
 
 // Events returns the Admin with which operators inspect and control the delivery of this node's events. Do not keep the result: it is
 // replaced whenever a module restarts, is added or is removed.

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/fx"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -109,13 +110,16 @@ func FindOrAddSubscriber(list *[]contract.Subscriber, s contract.Subscriber) *co
 	return &(*list)[i]
 }
 
+// databaseKeys lists the types as which a module's own code takes its database.
+var databaseKeys = []wiring.Key{wiring.KeyOf[*sql.DB](), wiring.KeyOf[*storage.DB](), wiring.KeyOf[*moduledb.DB]()}
+
 // impliedStorage returns a database in which a module's handlers, flows and schedules record their work, or nil if it has or needs none.
 //
 // A module whose own code takes a database gets none, because it has probably forgotten its migrations. It gets an error instead.
 func impliedStorage(m Module) fx.Option {
 	usage := wiring.InspectOptions(m.Implementation)
-	isDatabase := func(k wiring.Key) bool { return k == wiring.KeyOf[*storage.DB]() || k == wiring.KeyOf[*sql.DB]() }
-	hasStorage := slices.Contains(usage.Provides, wiring.KeyOf[*storage.DB]())
+	isDatabase := func(k wiring.Key) bool { return slices.Contains(databaseKeys, k) }
+	hasStorage := slices.Contains(usage.Provides, wiring.KeyOf[*moduledb.DB]())
 	kinds := wiring.NotesOf[*wiring.Kind](usage)
 	recordsWork := slices.Contains(kinds, EventHandlers) || slices.Contains(kinds, Schedules) // a flow has handlers too
 	takesDatabase := slices.ContainsFunc(usage.ExternalDependencies(), isDatabase)
@@ -127,7 +131,7 @@ func impliedStorage(m Module) fx.Option {
 
 // hasDatabase reports whether the module declares a database, or gets one from impliedStorage.
 func (m Module) hasDatabase() bool {
-	return slices.Contains(wiring.InspectOptions(m.Implementation, impliedStorage(m)).Provides, wiring.KeyOf[*storage.DB]())
+	return slices.Contains(wiring.InspectOptions(m.Implementation, impliedStorage(m)).Provides, wiring.KeyOf[*moduledb.DB]())
 }
 
 // mayShareKeysWithJobs reports whether a job may bring the idempotency key of a request to a module. That is so if modules may call it, or

@@ -11,10 +11,10 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules/broker"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel/clients"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/modules/storage"
 	"holon/transport/contract"
 )
 
@@ -118,7 +118,7 @@ type Node struct {
 	NewStores []string
 	// Server returns the PostgreSQL server that holds a module's data, or nil if the module uses SQLite. The function itself may be
 	// nil.
-	Server func(module string) *storage.Server
+	Server func(module string) *moduledb.Server
 	// Ports are the addresses on which this process listens.
 	Ports *Ports
 	// HTTPAddr is the address on which a gateway listens, from the setting http.addr. The field is set even on a node that runs no

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 	"holon/transport/status"
 )
 
@@ -15,8 +15,8 @@ import (
 func (h *Host) Placed() []string { return h.runs.modulesOnNode().Names() }
 
 // Store returns the database of a module on this node, or nil if there is none. It also finds a module that [Host.Prepare] has
-// constructed and that has not started yet. A module gets a new *storage.DB at each restart.
-func (h *Host) Store(module string) *storage.DB {
+// constructed and that has not started yet. A module gets a new *moduledb.DB at each restart.
+func (h *Host) Store(module string) *moduledb.DB {
 	if runs, err := h.runs.lookup(placedOrPrepared, module); err == nil && len(runs[0].Stores) > 0 {
 		return runs[0].Stores[0]
 	}

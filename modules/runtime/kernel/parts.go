@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/owntables/catalog"
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel/wiring"
@@ -103,7 +104,7 @@ func joinStateProviders(a, b events.StateProvider) events.StateProvider {
 
 // recordsDB is a module's database as the kernel's own parts take it, to record their work. impliedStorage can thus tell whether the
 // module's own code takes the database.
-type recordsDB struct{ *storage.DB }
+type recordsDB struct{ *moduledb.DB }
 
 func newScheduler(db recordsDB, releases *release.Store, list []schedule.Schedule, c *ScheduleClock, log *slog.Logger) (*schedule.Scheduler, error) {
 	scheduler, err := schedule.New(db.DB, list, log, c.Now)
@@ -113,11 +114,11 @@ func newScheduler(db recordsDB, releases *release.Store, list []schedule.Schedul
 	return scheduler, err
 }
 
-func newReleaseStore(db *storage.DB, owner enclosingModule) *release.Store {
+func newReleaseStore(db *moduledb.DB, owner enclosingModule) *release.Store {
 	return release.NewStore(db, owner.Contract.Topics)
 }
 
-func newEventLog(db *storage.DB, releases *release.Store) *eventlog.Log {
+func newEventLog(db *moduledb.DB, releases *release.Store) *eventlog.Log {
 	log := eventlog.New(db)
 	log.SetHistory(releases)
 	return log
@@ -149,7 +150,8 @@ func PlainHandler() fx.Option {
 func Storage(migrations fs.FS, adoptedSchema string) fx.Option {
 	return wiring.List(
 		wiring.Provide(newEventLog, newReleaseStore, newOutletPublisher, newOutbox, newAuthorsOutbox),
-		wiring.Provide(func(db *storage.DB) recordsDB { return recordsDB{db} }),
+		wiring.Provide(moduledb.SQL, func(db *moduledb.DB) *storage.DB { return (*storage.DB)(db) }),
+		wiring.Provide(func(db *moduledb.DB) recordsDB { return recordsDB{db} }),
 		wiring.ProvideToGroup("releases", func(s *release.Store, o *delivery.Outbox) *release.Store {
 			s.Takeover.SetOutbox(o)
 			return s
@@ -157,13 +159,13 @@ func Storage(migrations fs.FS, adoptedSchema string) fx.Option {
 		wiring.ProvideToGroup("runners,flatten", brokerPublisherRunners),
 		wiring.ProvideToGroup("outboxes", func(o *delivery.Outbox) *delivery.Outbox { return o }),
 		wiring.ProvideToGroup("inlets", newModuleInlets),
-		wiring.Default[*storage.DB](wiring.KeyOf[*idempotency.Store](), Replies(replies.New)),
-		wiring.Provide(func(owner enclosingModule, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (*storage.DB, error) {
+		wiring.Default[*moduledb.DB](wiring.KeyOf[*idempotency.Store](), Replies(replies.New)),
+		wiring.Provide(func(owner enclosingModule, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (*moduledb.DB, error) {
 			files, err := migrationFiles(migrations)
 			if err != nil {
 				return nil, fmt.Errorf("find the migrations of module %s: %w", owner.Name, err)
 			}
-			p := storage.Params{
+			p := moduledb.Params{
 				Module: owner.Name, Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
 				NewStore: slices.Contains(n.NewStores, owner.Name), Release: n.Version, Twice: place.Strict, Testing: place.Testing, Adopt: adoptedSchema,
 				ReservedTables: new(catalog.ReservedNames()), Tenant: tenantOf(place.All, owner.Name), SharedCommits: owner.SharedCommits,
@@ -171,7 +173,7 @@ func Storage(migrations fs.FS, adoptedSchema string) fx.Option {
 			if n.Server != nil {
 				p.Server = n.Server(owner.Name)
 			}
-			db, err := storage.New(p)
+			db, err := moduledb.New(p)
 			if err != nil {
 				return nil, err
 			}
@@ -179,7 +181,7 @@ func Storage(migrations fs.FS, adoptedSchema string) fx.Option {
 			*place.createdStores = append(*place.createdStores, db)
 			return db, nil
 		}),
-		wiring.ProvideToGroup("stores", func(db *storage.DB) *storage.DB { return db }),
+		wiring.ProvideToGroup("stores", func(db *moduledb.DB) *moduledb.DB { return db }),
 	)
 }
 
@@ -196,8 +198,8 @@ func migrationFiles(migrations fs.FS) (fs.FS, error) {
 
 // Replies provides the module's store of replies. newStore runs only if a constructor of the module takes its result, so other modules
 // get no table for replies.
-func Replies(newStore func(*storage.DB, *slog.Logger) *replies.Store) fx.Option {
-	return wiring.Provide(func(db *storage.DB, releases *release.Store, lifecycle fx.Lifecycle, log *slog.Logger, owner enclosingModule, p Placement) *idempotency.Store {
+func Replies(newStore func(*moduledb.DB, *slog.Logger) *replies.Store) fx.Option {
+	return wiring.Provide(func(db *moduledb.DB, releases *release.Store, lifecycle fx.Lifecycle, log *slog.Logger, owner enclosingModule, p Placement) *idempotency.Store {
 		s := newStore(db, log)
 		releases.AddReplies(s)
 		if !mayShareKeysWithJobs(Module(owner), p.All) {

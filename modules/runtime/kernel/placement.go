@@ -15,11 +15,11 @@ import (
 
 	"holon/modules/broker"
 	"holon/modules/mail"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/unfit"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/inlets"
 	"holon/modules/runtime/messaging/mailer"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/runtime/delivery/model"
@@ -60,7 +60,7 @@ type Placement struct {
 }
 
 // storeList holds databases that no Host owns yet.
-type storeList []*storage.DB
+type storeList []*moduledb.DB
 
 // closeAll is needed because a *sql.DB has a goroutine, even if it was never used.
 func (l *storeList) closeAll() {

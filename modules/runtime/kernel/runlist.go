@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/messaging/inlets"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/consumer"
 )
@@ -20,7 +20,7 @@ type moduleRunList []*moduleRun
 
 // claimDatabaseOwnershipFunc makes this node the only node that may run the module that owns a database. The function first gets the agreement of
 // the other nodes.
-type claimDatabaseOwnershipFunc func(context.Context, *storage.DB) error
+type claimDatabaseOwnershipFunc func(context.Context, *moduledb.DB) error
 
 // startAll opens the modules' databases, and starts the modules, their event consumers and their relays. If a step fails, startAll
 // undoes all steps.
@@ -98,12 +98,12 @@ func (runs moduleRunList) openStores(ctx context.Context) error {
 // nodes' agreement to that, and may be nil.
 func (runs moduleRunList) claimDatabaseOwnership(ctx context.Context, claimHome claimDatabaseOwnershipFunc) error {
 	if claimHome == nil {
-		claimHome = func(ctx context.Context, d *storage.DB) error {
+		claimHome = func(ctx context.Context, d *moduledb.DB) error {
 			return d.RecordHome(ctx, time.Now(), "")
 		}
 	}
 	// Take ownership of all databases concurrently, because each may have to wait for the node that ran its module before.
-	return errors.Join(mapConcurrently(runs.stores(), func(db *storage.DB) error {
+	return errors.Join(mapConcurrently(runs.stores(), func(db *moduledb.DB) error {
 		err := claimHome(ctx, db)
 		if err == nil {
 			db.ClearPlaced()
@@ -193,8 +193,8 @@ func (runs moduleRunList) Names() []string {
 	})
 }
 
-func (runs moduleRunList) stores() []*storage.DB {
-	return collectFromModules(runs, func(run *moduleRun) []*storage.DB { return run.Stores })
+func (runs moduleRunList) stores() []*moduledb.DB {
+	return collectFromModules(runs, func(run *moduleRun) []*moduledb.DB { return run.Stores })
 }
 
 func (runs moduleRunList) outboxes() []*delivery.Outbox {

@@ -7,8 +7,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/fx"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/modules/storage"
 )
 
 // modulesNotOnNode describes the modules that this node did not start with, so that they can be added while the node runs. A module's
@@ -77,7 +77,7 @@ func (u *modulesNotOnNode) typesNeededFromNode(node, kernel wiring.Usage) (keys 
 // countDatabases counts the modules that have a database, among the modules that this node did not start with.
 func (u *modulesNotOnNode) countDatabases() (n int) {
 	for _, p := range u.offers {
-		if slices.Contains(p.usage.Provides, wiring.KeyOf[*storage.DB]()) {
+		if slices.Contains(p.usage.Provides, wiring.KeyOf[*moduledb.DB]()) {
 			n++
 		}
 	}

@@ -16,9 +16,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -46,7 +46,7 @@ func startNode(t *testing.T, address string, ahead time.Duration, run func(conte
 	database, err := postgres.Parse(address)
 	require.NoError(t, err)
 	log := slog.New(slog.DiscardHandler)
-	db, err := storage.New(storage.Params{Module: "shop", Dir: t.TempDir(), Log: log, Server: &storage.Server{Database: database},
+	db, err := moduledb.New(moduledb.Params{Module: "shop", Dir: t.TempDir(), Log: log, Server: &moduledb.Server{Database: database},
 		Migrations: fstest.MapFS{"00001_x.sql": {Data: []byte("-- +goose Up\nCREATE TABLE x (id text PRIMARY KEY);\n")}}})
 	require.NoError(t, err)
 	b, err := New(db, []Schedule{{Name: nightly, Cron: "@every 240h", Run: run}}, log, func() time.Time { return time.Now().Add(ahead) })
@@ -217,7 +217,7 @@ func TestNodesShareASchedule(t *testing.T) {
 	began, finish := make(chan int, 8), make(chan struct{})
 	books := make([]*Scheduler, 3)
 	for i := range books {
-		db, err := storage.New(storage.Params{Module: "shop", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Server: &storage.Server{Database: database},
+		db, err := moduledb.New(moduledb.Params{Module: "shop", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Server: &moduledb.Server{Database: database},
 			Migrations: fstest.MapFS{"00001_x.sql": {Data: []byte("-- +goose Up\nCREATE TABLE x (id text PRIMARY KEY);\n")}}})
 		require.NoError(t, err)
 		run := func(ctx context.Context) error {

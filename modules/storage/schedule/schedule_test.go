@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -47,7 +47,7 @@ func advanceTime(d time.Duration) {
 // open runs the schedules until the returned function is called.
 func (h *testNode) open(cron string) (b *Scheduler, stop func()) {
 	h.t.Helper()
-	db, err := storage.New(storage.Params{Module: "shop", Dir: h.dir, Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
+	db, err := moduledb.New(moduledb.Params{Module: "shop", Dir: h.dir, Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
 		"00001_x.sql": {Data: []byte("-- +goose Up\nCREATE TABLE x (id text PRIMARY KEY);\n")},
 	}})
 	require.NoError(h.t, err)
@@ -237,7 +237,7 @@ func TestInvalidSchedules(t *testing.T) {
 		"is not a cron expression": {{Name: "shop.a", Cron: "at night", Run: run}},
 		"and a Run":                {{Name: "shop.a", Cron: "@daily"}},
 	} {
-		db, err := storage.New(storage.Params{Module: "shop", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{}})
+		db, err := moduledb.New(moduledb.Params{Module: "shop", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{}})
 		require.NoError(t, err)
 		_, err = New(db, list, slog.New(slog.DiscardHandler), time.Now)
 		require.ErrorContains(t, err, want)

@@ -15,10 +15,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/ownschema"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/writeflag"
-	"holon/modules/storage"
 	"holon/transport/runtime/wake"
 )
 
@@ -65,9 +65,9 @@ const (
 // Scheduler runs the schedules of one module, each in its own goroutine.
 type Scheduler struct {
 	entries []*parsedSchedule
-	queries *storage.Queries[sqlconn.DBTX]
+	queries *moduledb.Queries[sqlconn.DBTX]
 	// claimReads is for the queries that find out which node holds the lease on a schedule. These reads need no transaction.
-	claimReads *storage.Queries[sqlconn.DBTX]
+	claimReads *moduledb.Queries[sqlconn.DBTX]
 	log        *slog.Logger
 	now        func() time.Time
 	// claimantID identifies this scheduler as the holder of leases on schedules in PostgreSQL. It is empty on SQLite, where only one
@@ -94,7 +94,7 @@ type parsedSchedule struct {
 
 // New validates the schedules of a module, and returns their scheduler. db must not be open yet, because New attaches migrations to
 // it. now returns the current time.
-func New(db *storage.DB, schedules []Schedule, log *slog.Logger, now func() time.Time) (*Scheduler, error) {
+func New(db *moduledb.DB, schedules []Schedule, log *slog.Logger, now func() time.Time) (*Scheduler, error) {
 	s := &Scheduler{log: log, now: now}
 	if db.Shared() { // on PostgreSQL, where other nodes run the same schedules
 		s.claimantID = rand.Text()
@@ -123,7 +123,7 @@ func New(db *storage.DB, schedules []Schedule, log *slog.Logger, now func() time
 	prepare := func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) {
 		return ownTables{c, ownschema.Qualifier(db)}, nil
 	}
-	s.queries, s.claimReads = storage.Bind(db, prepare), storage.BindReadCommitted(db, prepare)
+	s.queries, s.claimReads = moduledb.Bind(db, prepare), moduledb.BindReadCommitted(db, prepare)
 	return s, nil
 }
 

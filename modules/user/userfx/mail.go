@@ -14,9 +14,9 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/mailer"
-	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/api"
 	"holon/modules/user/internal/core"
@@ -59,7 +59,7 @@ func newSMTP(settings *Settings, shared *mailer.Client, log *slog.Logger) user.S
 	return sender
 }
 
-func newMailQueue(db *storage.DB, settings *Settings, sender user.Sender, shared *mailer.Client, log *slog.Logger, r prometheus.Registerer,
+func newMailQueue(db *moduledb.DB, settings *Settings, sender user.Sender, shared *mailer.Client, log *slog.Logger, r prometheus.Registerer,
 ) (*links.Queue, error) {
 	s := settings.Mail.withDefaults()
 	// A notice waits in the queue until a node can send it. Only a node that writes mails into files makes none.

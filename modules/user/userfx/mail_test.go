@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/messaging/mailer"
-	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links"
@@ -58,7 +58,7 @@ func TestWhoSendsMail(t *testing.T) {
 
 	// Without a worker, the error of a request names the settings to set.
 	log := slog.New(slog.DiscardHandler)
-	db, err := storage.New(storage.Params{Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: log})
+	db, err := moduledb.New(moduledb.Params{Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: log})
 	require.NoError(t, err)
 	queue, err := newMailQueue(db, defaultSettings(), nil, new(mailer.Client), log, prometheus.NewRegistry())
 	require.NoError(t, err)

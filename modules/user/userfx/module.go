@@ -10,8 +10,8 @@ import (
 	"holon/modules/internal/roles"
 	"holon/modules/internal/unchecked"
 	"holon/modules/order"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel"
-	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/api"
 	"holon/modules/user/internal/core"
@@ -68,7 +68,7 @@ type contractImplementation struct {
 	*links.Service
 }
 
-func newCore(s core.Stores, mails *links.Queue, db *storage.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer) (*core.Core, error) {
+func newCore(s core.Stores, mails *links.Queue, db *moduledb.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer) (*core.Core, error) {
 	coreSettings := settings.coreSettings()
 	coreSettings.HasReplicas, coreSettings.Roles, coreSettings.Log, coreSettings.MailQueue = db.Shared(), options.Roles, log, mails
 	c, err := core.New(s, o, coreSettings, time.Now)

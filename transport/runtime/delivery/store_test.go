@@ -12,11 +12,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/eventstest"
 )
@@ -28,8 +28,8 @@ type module struct {
 	model.AdminPort
 	model.InboxPort
 	model.TimerPort
-	db      *storage.DB
-	queries *storage.Queries[sqlconn.DBTX]
+	db      *moduledb.DB
+	queries *moduledb.Queries[sqlconn.DBTX]
 	dir     string
 	// address is that of the database on PostgreSQL.
 	address string
@@ -39,7 +39,7 @@ var nothing = fstest.MapFS{"00001_nothing.sql": {Data: []byte("-- +goose Up\nSEL
 
 func openModule(t testing.TB, dir, name string) *module {
 	t.Helper()
-	return openStore(t, storage.Params{Module: name, Dir: dir})
+	return openStore(t, moduledb.Params{Module: name, Dir: dir})
 }
 
 // openOnServer opens a module on PostgreSQL.
@@ -60,20 +60,20 @@ func openAdopting(t testing.TB, name, address, schema string) *module {
 	require.NoError(t, err)
 	_, err = postgres.Prepare(t.Context(), database, database, []string{name})
 	require.NoError(t, err)
-	m := openStore(t, storage.Params{Module: name, Dir: t.TempDir(), Adopt: schema, Server: &storage.Server{Database: database}})
+	m := openStore(t, moduledb.Params{Module: name, Dir: t.TempDir(), Adopt: schema, Server: &moduledb.Server{Database: database}})
 	m.address = address
 	return m
 }
 
-func openStore(t testing.TB, p storage.Params) *module {
+func openStore(t testing.TB, p moduledb.Params) *module {
 	t.Helper()
 	p.Migrations, p.Log = nothing, slog.New(slog.DiscardHandler)
-	db, err := storage.New(p)
+	db, err := moduledb.New(p)
 	require.NoError(t, err)
 	log := eventlog.New(db)
 	ports := log.Ports()
 	m := &module{Log: log, LogPort: ports.Log, AdminPort: ports.Admin, InboxPort: ports.Inbox, TimerPort: ports.Timers, db: db, dir: p.Dir}
-	m.queries = storage.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
+	m.queries = moduledb.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	return m

@@ -13,8 +13,8 @@ import (
 
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlite"
-	"holon/modules/storage"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
 )
@@ -269,7 +269,7 @@ func (s *generationWriter) cancelAndMarkCommitsUnsaved(unsavedSince time.Time) {
 }
 
 // hasAllModules reports whether this writer backs up the modules of all given stores.
-func (s *generationWriter) hasAllModules(stores map[string]*storage.DB) bool {
+func (s *generationWriter) hasAllModules(stores map[string]*moduledb.DB) bool {
 	for module := range stores {
 		if s.rounds.findModule(module) == nil {
 			return false

@@ -10,7 +10,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/backup/continuous/archive"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 )
 
 // lagTracker tracks how far each of the node's modules is backed up, and computes the lag. The lag is the age of the oldest commit that
@@ -21,7 +21,7 @@ type lagTracker struct {
 	createdAt time.Time
 
 	mu     sync.Mutex
-	stores map[string]*storage.DB
+	stores map[string]*moduledb.DB
 	// current writes the published generation (a full copy plus later changes), which can be restored. next writes the full copy of the
 	// generation that will follow it. Each may be nil.
 	current, next *generationWriter
@@ -61,14 +61,14 @@ func (t *lagTracker) fillStatus(out *admin.ContinuousBackup) {
 }
 
 // snapshot returns a copy of the map of stores, and the current and the next writer.
-func (t *lagTracker) snapshot() (stores map[string]*storage.DB, current, next *generationWriter) {
+func (t *lagTracker) snapshot() (stores map[string]*moduledb.DB, current, next *generationWriter) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return maps.Clone(t.stores), t.current, t.next
 }
 
 // addStore records a store that was opened. sameStore is true if the module has only restarted, and has the same store ID as before.
-func (t *lagTracker) addStore(db *storage.DB) (current, next *generationWriter, sameStore bool) {
+func (t *lagTracker) addStore(db *moduledb.DB) (current, next *generationWriter, sameStore bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	previous := t.stores[db.Module()]
@@ -100,7 +100,7 @@ func (t *lagTracker) removeStore(module string, queueDeparture func(archive.ID))
 
 // addWriter registers the writer of a generation (a full copy plus later changes). A writer that continues a restorable generation
 // becomes t.current. A writer that begins a full copy becomes t.next. Pass the stores for which the writer was created.
-func (t *lagTracker) addWriter(s *generationWriter, stores map[string]*storage.DB) {
+func (t *lagTracker) addWriter(s *generationWriter, stores map[string]*moduledb.DB) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if s.mayBePublished.Load() {

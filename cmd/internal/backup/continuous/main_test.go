@@ -28,6 +28,7 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/configs/runtime/loader"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/storage"
@@ -55,7 +56,7 @@ type testNode struct {
 
 	w       *Writer
 	metrics *prometheus.Registry
-	stores  map[string]*storage.DB
+	stores  map[string]*moduledb.DB
 	// rowHistory has the rows of each module after each of its writes.
 	rowHistory map[string][]rows
 }
@@ -64,7 +65,7 @@ func newTestNode(t *testing.T) *testNode {
 	t.Helper()
 	n := &testNode{
 		t: t, dir: t.TempDir(), to: filepath.Join(t.TempDir(), "to"), configure: func(*Writer) {}, random: rand.New(rand.NewPCG(37, 1)),
-		stores: map[string]*storage.DB{}, rowHistory: map[string][]rows{},
+		stores: map[string]*moduledb.DB{}, rowHistory: map[string][]rows{},
 	}
 	require.NoError(t, os.Mkdir(n.to, 0o700))
 	t.Cleanup(func() {
@@ -105,11 +106,11 @@ func (n *testNode) start(modules ...string) {
 
 func (n *testNode) open(module string) {
 	n.t.Helper()
-	d, err := storage.New(storage.Params{Module: module, Dir: n.dir, NewStore: true, Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
+	d, err := moduledb.New(moduledb.Params{Module: module, Dir: n.dir, NewStore: true, Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
 		"00001_rows.sql": {Data: []byte("-- +goose Up\nCREATE TABLE rows (id integer PRIMARY KEY, body text);\nCREATE TABLE steps (id integer PRIMARY KEY);\n")},
 	}})
 	require.NoError(n.t, err)
-	storage.SQL(d)
+	moduledb.SQL(d)
 	require.NoError(n.t, d.Open(n.t.Context()))
 	if n.stores[module] = d; n.rowHistory[module] == nil {
 		n.rowHistory[module] = []rows{{}}
@@ -156,7 +157,7 @@ func (n *testNode) write() {
 }
 
 func (n *testNode) change(module string, count int, outcome error) error {
-	db, next := storage.SQL(n.stores[module]), maps.Clone(n.rowHistory[module][len(n.rowHistory[module])-1])
+	db, next := moduledb.SQL(n.stores[module]), maps.Clone(n.rowHistory[module][len(n.rowHistory[module])-1])
 	err := storage.Transact(n.t.Context(), db, func(ctx context.Context) error {
 		exec := func(query string, args ...any) {
 			_, err := db.ExecContext(ctx, query, args...)

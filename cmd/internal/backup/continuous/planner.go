@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"holon/cmd/internal/backup/continuous/archive"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlite"
-	"holon/modules/storage"
 	"holon/transport/runtime/formats"
 	"holon/transport/status"
 )
@@ -41,7 +41,7 @@ type generationPlanner struct {
 
 // addStore adds a newly opened store to the backup. If the module has only restarted with the same database, the existing backup
 // continues. In any case, a full copy that is in progress is canceled, and has to begin again.
-func (p *generationPlanner) addStore(ctx context.Context, db *storage.DB) {
+func (p *generationPlanner) addStore(ctx context.Context, db *moduledb.DB) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer p.shared.changed.Send()
@@ -64,7 +64,7 @@ func (p *generationPlanner) addStore(ctx context.Context, db *storage.DB) {
 
 // prepareResumeIfStoreUnchanged prepares to back up a store without a new full copy. If the store's file is unchanged since the last clean
 // stop, it adds a reader of changed pages to resumableFollowers.
-func (p *generationPlanner) prepareResumeIfStoreUnchanged(ctx context.Context, db *storage.DB, fingerprintAtStop string) {
+func (p *generationPlanner) prepareResumeIfStoreUnchanged(ctx context.Context, db *moduledb.DB, fingerprintAtStop string) {
 	f, err := db.Follow(ctx, fingerprintAtStop)
 	if err != nil {
 		return // the next full copy tries again, and reports the error
@@ -174,7 +174,7 @@ func (p *generationPlanner) startGenerationIfDue(ctx context.Context) {
 }
 
 // openFollowers creates a sqlite.Follower, which reads changed database pages, for each store. The first read returns all pages.
-func openFollowers(ctx context.Context, stores map[string]*storage.DB) (map[string]*sqlite.Follower, error) {
+func openFollowers(ctx context.Context, stores map[string]*moduledb.DB) (map[string]*sqlite.Follower, error) {
 	followers := map[string]*sqlite.Follower{}
 	for module, db := range stores {
 		f, err := db.Follow(ctx, "")
@@ -190,7 +190,7 @@ func openFollowers(ctx context.Context, stores map[string]*storage.DB) (map[stri
 	return followers, nil
 }
 
-func (p *generationPlanner) newGenerationWriter(id archive.ID, stores map[string]*storage.DB, followers map[string]*sqlite.Follower) *generationWriter {
+func (p *generationPlanner) newGenerationWriter(id archive.ID, stores map[string]*moduledb.DB, followers map[string]*sqlite.Follower) *generationWriter {
 	g := archive.NewGeneration(p.shared.Target, archive.Generation{Mark: formats.Mark{Release: p.shared.Release}, ID: id, Stores: map[string]string{}})
 	s := &generationWriter{shared: p.shared, moves: p.moves, retention: p.retention, onPublished: p.handleGenerationPublished, generation: g}
 	s.rounds = &changeUploader{writerID: rand.Uint64(), writtenBytes: p.shared.writtenBytes}
@@ -204,7 +204,7 @@ func (p *generationPlanner) newGenerationWriter(id archive.ID, stores map[string
 }
 
 // startGenerationWriter registers a writer, and runs it in a new goroutine. Pass the stores for which the writer was created.
-func (p *generationPlanner) startGenerationWriter(ctx context.Context, s *generationWriter, stores map[string]*storage.DB) {
+func (p *generationPlanner) startGenerationWriter(ctx context.Context, s *generationWriter, stores map[string]*moduledb.DB) {
 	ctx, s.cancel = context.WithCancelCause(ctx)
 	p.lag.addWriter(s, stores)
 	p.writers.Go(func() {

@@ -20,7 +20,7 @@ import (
 
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/configs/runtime/loader"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -172,7 +172,7 @@ func TestLargeRoundIsSpooledOnDisk(t *testing.T) {
 	id := n.waitUntilCaughtUp()
 	noise := make([]byte, 2*maxBufferMemory+1)
 	rand.Read(noise)
-	_, err := storage.SQL(n.stores["order"]).ExecContext(t.Context(), "CREATE TABLE large AS SELECT $1 AS noise", noise)
+	_, err := moduledb.SQL(n.stores["order"]).ExecContext(t.Context(), "CREATE TABLE large AS SELECT $1 AS noise", noise)
 	require.NoError(t, err)
 	n.write()
 	n.stop()

@@ -13,8 +13,8 @@ import (
 
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlite"
-	"holon/modules/storage"
 	"holon/transport/runtime/wake"
 )
 
@@ -117,14 +117,14 @@ func New(p Params, r prometheus.Registerer) (*Writer, error) {
 	}
 	s.limits.maxGenerationAge = min(s.limits.maxGenerationAge, p.Retention)
 	w := &Writer{shared: s, moves: &moveRecorder{shared: s}, retention: &retentionWorker{shared: s}}
-	w.lag = &lagTracker{shared: s, createdAt: time.Now(), stores: map[string]*storage.DB{}, backedUpUntil: map[string]time.Time{}}
+	w.lag = &lagTracker{shared: s, createdAt: time.Now(), stores: map[string]*moduledb.DB{}, backedUpUntil: map[string]time.Time{}}
 	w.planner = &generationPlanner{shared: s, lag: w.lag, moves: w.moves, retention: w.retention, resumableFollowers: map[string]*sqlite.Follower{}}
 	return w, w.registerMetrics(r)
 }
 
 // AddStore includes a module's SQLite database in the backup, without waiting for an upload. It ignores a database on PostgreSQL. Call
 // it each time the module starts, as soon as the cluster has agreed that this node holds the module's data.
-func (w *Writer) AddStore(ctx context.Context, db *storage.DB) {
+func (w *Writer) AddStore(ctx context.Context, db *moduledb.DB) {
 	if w != nil && !db.Shared() {
 		w.planner.addStore(ctx, db)
 	}

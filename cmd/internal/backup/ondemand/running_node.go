@@ -19,9 +19,9 @@ import (
 	"holon/modules"
 	"holon/modules/runtime/backup"
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
 )
@@ -31,7 +31,7 @@ type Params struct {
 	Node   modules.Node
 	Folder *datadir.NodeDir
 	// Stores returns the stores of the modules that the node currently runs.
-	Stores func() []*storage.DB
+	Stores func() []*moduledb.DB
 	// Topology returns a description of the cluster's nodes and stores, which is saved with the backup. It is a topology.Snapshot as
 	// JSON.
 	Topology func() json.RawMessage
@@ -92,7 +92,7 @@ func (m *Manager) TryPauseBackups() (release func(), ok bool) {
 func (m *Manager) TakeBackup(ctx context.Context, req admin.BackupRequest) (any, error) {
 	m.storesMu.RLock()
 	defer m.storesMu.RUnlock()
-	stores := slices.DeleteFunc(slices.Clone(m.Stores()), (*storage.DB).Shared)
+	stores := slices.DeleteFunc(slices.Clone(m.Stores()), (*moduledb.DB).Shared)
 	switch {
 	case !filepath.IsAbs(req.To):
 		return nil, status.New(status.Invalid, "", "to must be an absolute path, not %q", req.To)

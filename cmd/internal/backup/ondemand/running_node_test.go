@@ -12,17 +12,17 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 	"holon/transport/status"
 )
 
 func TestBackupOfAStoppedModuleNamesTheRemedy(t *testing.T) {
 	t.Parallel()
 	dir, log, metrics := t.TempDir(), slog.New(slog.DiscardHandler), prometheus.NewRegistry()
-	closed, err := storage.New(storage.Params{Module: "order", Dir: dir, Migrations: fstest.MapFS{}, Log: log, Metrics: metrics})
+	closed, err := moduledb.New(moduledb.Params{Module: "order", Dir: dir, Migrations: fstest.MapFS{}, Log: log, Metrics: metrics})
 	require.NoError(t, err)
 	m, err := NewManager(Params{
-		Folder: &datadir.NodeDir{Path: dir}, Stores: func() []*storage.DB { return []*storage.DB{closed} }, Ready: func() bool { return true }, Log: log,
+		Folder: &datadir.NodeDir{Path: dir}, Stores: func() []*moduledb.DB { return []*moduledb.DB{closed} }, Ready: func() bool { return true }, Log: log,
 		Topology: func() json.RawMessage { return nil },
 	}, metrics)
 	require.NoError(t, err)

@@ -15,8 +15,8 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/datadir/moves"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 // Snapshot describes the cluster at the time of a backup: its nodes, their addresses, and the modules' databases and moves. It holds
@@ -56,7 +56,7 @@ func CaptureSnapshot(dataDir string, log *slog.Logger, peers ...string) json.Raw
 	files, err := os.ReadDir(dataDir)
 	for _, f := range files {
 		if module, isStoreRecord := strings.CutSuffix(f.Name(), store.RecordFileOf("")); isStoreRecord && store.IsModule(module) {
-			id, server, recordErr := storage.RecordedStore(dataDir, module)
+			id, server, recordErr := moduledb.RecordedStore(dataDir, module)
 			if err = errors.Join(err, recordErr); id != "" {
 				r.Stores[module] = Store{ID: id, Server: server}
 			}
@@ -110,7 +110,7 @@ func (r Snapshot) Restore(dataDir, release string, restored []string) error {
 		if exists(filepath.Join(dataDir, store.RecordFileOf(module))) || exists(filepath.Join(dataDir, store.FileOf(module))) {
 			continue
 		}
-		if err := storage.RecordServerStore(dataDir, module, r.Stores[module].ID, r.Stores[module].Server); err != nil {
+		if err := moduledb.RecordServerStore(dataDir, module, r.Stores[module].ID, r.Stores[module].Server); err != nil {
 			return err
 		}
 	}

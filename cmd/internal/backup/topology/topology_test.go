@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 	"holon/transport/runtime/formats"
 )
 
@@ -26,13 +26,13 @@ func TestRecordSurvivesARestore(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, admin.NodesDir, "a"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "cluster.id"), []byte(saved.Cluster), 0o600))
-	require.NoError(t, storage.RecordStore(dir, "user", "user-1"))
+	require.NoError(t, moduledb.RecordStore(dir, "user", "user-1"))
 	require.NoError(t, saved.Restore(dir, "", []string{"user"}))
 	require.JSONEq(t, string(text), string(CaptureSnapshot(dir, slog.New(slog.DiscardHandler), "10.0.0.6:7946")))
 
-	require.NoError(t, storage.RecordStore(dir, "stock", "stock-2"))
+	require.NoError(t, moduledb.RecordStore(dir, "stock", "stock-2"))
 	require.NoError(t, saved.Restore(dir, "", []string{"user"}))
-	kept, err := storage.RecordedStoreID(dir, "stock")
+	kept, err := moduledb.RecordedStoreID(dir, "stock")
 	require.NoError(t, err)
 	require.Equal(t, "stock-2", kept, "a module that is not restored keeps its store")
 }

@@ -12,9 +12,9 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/kernel"
-	"holon/modules/storage"
 )
 
 func newDBCommand(e program.CommandEnvironment) *cobra.Command {
@@ -64,7 +64,7 @@ func newDBInitCommand(e program.CommandEnvironment) *cobra.Command {
 			}
 			schemas := make([]string, len(modules))
 			for i, module := range modules {
-				if schemas[i], err = (storage.Server{Prefix: s.Config.DatabasePrefix}).Schema(module); err != nil {
+				if schemas[i], err = (moduledb.Server{Prefix: s.Config.DatabasePrefix}).Schema(module); err != nil {
 					return exit.UsageError(c, "database_prefix: "+err.Error())
 				}
 			}

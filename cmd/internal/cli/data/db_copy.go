@@ -26,11 +26,11 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/db/dbcopy"
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/deploy/migrate"
-	"holon/modules/storage"
 )
 
 // dbCopyCommand holds the flags of `holon db copy`, and copies the data between SQLite and PostgreSQL.
@@ -138,7 +138,7 @@ func (cp *dbCopyCommand) run(c *cobra.Command, s *settings.Settings) (err error)
 	}
 	copier, err := dbcopy.NewCopier(dbcopy.Params{
 		DataDir: cp.dir, Server: cp.server.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix,
-		Store: func(module, dataDir string, server *storage.Server) (*storage.DB, error) {
+		Store: func(module, dataDir string, server *moduledb.Server) (*moduledb.DB, error) {
 			return node.UnopenedStore(s, module, dataDir, server)
 		},
 		Tell: func(what string) { fmt.Fprintln(c.ErrOrStderr(), what) },

@@ -24,9 +24,9 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/kernel"
-	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -100,8 +100,8 @@ func noting(name string, n int) modules.Module {
 		modules.Inbound(told),
 		modules.Database(fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes (note text NOT NULL);\n")}}),
 		modules.Subscribe(listener, modules.On(told, func(context.Context, note) error { return nil })),
-		modules.Schedules(func(db *storage.DB, outbox *events.Outbox) []schedule.Schedule {
-			q := storage.Bind(db, func(_ context.Context, tx sqlconn.DBTX) (sqlconn.DBTX, error) { return tx, nil })
+		modules.Schedules(func(db *moduledb.DB, outbox *events.Outbox) []schedule.Schedule {
+			q := moduledb.Bind(db, func(_ context.Context, tx sqlconn.DBTX) (sqlconn.DBTX, error) { return tx, nil })
 			return []schedule.Schedule{{Name: name + ".note", Cron: "@every 876000h", Run: func(ctx context.Context) error {
 				return q.Write(ctx, func(ctx context.Context, _ sqlconn.DBTX) (err error) {
 					for i := 0; i < n && err == nil; i++ {

@@ -24,9 +24,9 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/kernel"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -93,7 +93,7 @@ func TestRestoreToAnInstant(t *testing.T) {
 	require.NoDirExists(t, store.RestoreDir(r.dir))
 	record, err := archive.ReadModuleState(r.dir, "user")
 	require.NoError(t, err)
-	known, err := storage.RecordedStoreID(r.dir, "user")
+	known, err := moduledb.RecordedStoreID(r.dir, "user")
 	require.NoError(t, err)
 	require.Equal(t, archive.ModuleState{Mark: record.Mark, StoreID: known, Follows: []archive.ID{w.ID}}, record)
 	require.NotEqual(t, w.Stores["user"], known, "restored data is a new store")

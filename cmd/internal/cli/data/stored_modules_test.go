@@ -9,13 +9,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 )
 
 func TestACopyBesideAStoreIsNotAModule(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	db, err := storage.New(storage.Params{Module: "gift-card", Dir: dir, Migrations: fstest.MapFS{}, Log: slog.New(slog.DiscardHandler)})
+	db, err := moduledb.New(moduledb.Params{Module: "gift-card", Dir: dir, Migrations: fstest.MapFS{}, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	require.NoError(t, db.Open(t.Context()))
 	require.NoError(t, db.Close(t.Context()))

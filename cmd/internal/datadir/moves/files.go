@@ -12,9 +12,9 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/modules/runtime/backup"
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 	"holon/transport/runtime/formats"
 )
 
@@ -26,7 +26,7 @@ const (
 )
 
 // storeSuffixes lists the endings of a store's files: "" for the database file, and then those of its SQLite journals.
-var storeSuffixes = append([]string{""}, storage.Suffixes[:]...)
+var storeSuffixes = append([]string{""}, moduledb.Suffixes[:]...)
 
 // dataDir performs the file operations for moving a module between nodes. If root creates a file, the owner of the data dir becomes
 // its owner.
@@ -65,7 +65,7 @@ func (d dataDir) reconcileWithFiles(stored Records) Records {
 	all := append(Records(nil), stored...)
 	for _, r := range stored {
 		if r.State == stateForcing && exists(d.databasePath(r.Module)) { // handled first, because it replaces the module's other records
-			r.StoreID, _ = storage.RecordedStoreID(d.path, r.Module) // opening the store reports an unreadable ID file
+			r.StoreID, _ = moduledb.RecordedStoreID(d.path, r.Module) // opening the store reports an unreadable ID file
 			all = all.withMoveOutcome(r, StateTakenOver)
 		}
 	}
@@ -74,7 +74,7 @@ func (d dataDir) reconcileWithFiles(stored Records) Records {
 			continue
 		}
 		hasFile := exists(d.databasePath(r.Module))
-		recordedID, _ := storage.RecordedStoreID(d.path, r.Module) // as above
+		recordedID, _ := moduledb.RecordedStoreID(d.path, r.Module) // as above
 		hasOtherStore := hasFile && recordedID != "" && recordedID != r.StoreID
 		switch {
 		case r.State == StateTakenOver && !hasFile && d.wasRemovedByBackupCommand(recordedID):
@@ -208,10 +208,10 @@ func (d dataDir) moveStore(from, to string) error {
 	return nil
 }
 
-// recordStoreID saves the ID of a module's database in the data dir. Unlike storage.RecordStore, it gives this database no priority if
+// recordStoreID saves the ID of a module's database in the data dir. Unlike moduledb.RecordStore, it gives this database no priority if
 // the cluster finds a second database of the module.
 func (d dataDir) recordStoreID(module, storeID string) error {
-	return d.runTestHookOnSuccess(storage.RecordServerStore(d.path, module, storeID, ""))
+	return d.runTestHookOnSuccess(moduledb.RecordServerStore(d.path, module, storeID, ""))
 }
 
 func (d dataDir) readRecords() (Records, error) {
@@ -273,7 +273,7 @@ func (d dataDir) makeRoomForLeftBehindCopy(module, storeID string) error {
 	if !d.leftBehindCopyHasOtherID(module, storeID) {
 		return d.removeStore(moved)
 	}
-	replacedDir, err := storage.MakeReplacedDir(d.path)
+	replacedDir, err := moduledb.MakeReplacedDir(d.path)
 	if err != nil {
 		return err
 	}

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 )
 
 // SpareCopy is a complete but unused copy of a module's database, which a move has left on this node.
@@ -96,7 +96,9 @@ func (j *Journal) finishForcedTakeOver(ctx context.Context, all Records, move Re
 		all = all.withoutRecord(move)
 		return all, errors.Join(fmt.Errorf("the copy of %s %w: %w", move.Module, errCopyUnusable, err), j.writeRecords(all))
 	}
-	recordStoreID := func() error { return j.dir.runTestHookOnSuccess(storage.RecordStore(j.dir.path, move.Module, storeID)) }
+	recordStoreID := func() error {
+		return j.dir.runTestHookOnSuccess(moduledb.RecordStore(j.dir.path, move.Module, storeID))
+	}
 	if err := j.installDatabaseFile(move.Module, from, recordStoreID); err != nil {
 		return nil, fmt.Errorf("%w; the node's next start tries again to start %s from the copy", err, move.Module)
 	}

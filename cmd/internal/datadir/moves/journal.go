@@ -16,8 +16,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 	"holon/transport/runtime/formats"
 )
 
@@ -166,7 +166,7 @@ func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *
 			err = d.removeOldCopy(all, r.Module)
 		case r.State == StateCopyComplete && hasFile: // a restore or --new-store has put another store here
 			var replacedDir string
-			if replacedDir, err = storage.MakeReplacedDir(d.path); err == nil {
+			if replacedDir, err = moduledb.MakeReplacedDir(d.path); err == nil {
 				to := filepath.Join(d.path, replacedDir, store.FileOf(r.Module))
 				err = d.rename(d.incomingCopyPath(r.Module), to)
 				log.Warn("the data dir has other data of a module that was moving here, so its copy was set aside", "module", r.Module, "copy", to)

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,7 +27,7 @@ var (
 // store replaces another.
 func openStore(t *testing.T, dir string, newStore bool) (id string, placed bool, err error) {
 	t.Helper()
-	d, err := storage.New(storage.Params{Module: "order", Dir: dir, Log: discardLog, NewStore: newStore,
+	d, err := moduledb.New(moduledb.Params{Module: "order", Dir: dir, Log: discardLog, NewStore: newStore,
 		Migrations: fstest.MapFS{"00001_orders.sql": {Data: []byte("-- +goose Up\nCREATE TABLE orders (id INTEGER PRIMARY KEY);\n")}}})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, d.Close(context.Background())) }()

@@ -10,8 +10,8 @@ import (
 
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 // ErrHandOverUncertain means that the disk failed while the source node was giving a module up, so the outcome is unknown. The node must
@@ -73,7 +73,7 @@ func (j *Journal) prepareHandOver(move Record) error {
 	if !exists(d.databasePath(move.Module)) {
 		return fmt.Errorf("cannot hand over module %s: %s is missing", move.Module, d.databasePath(move.Module))
 	}
-	recordedID, err := storage.RecordedStoreID(d.path, move.Module)
+	recordedID, err := moduledb.RecordedStoreID(d.path, move.Module)
 	switch {
 	case err != nil:
 		return err

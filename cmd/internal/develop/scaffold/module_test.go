@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/develop/generate"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 )
 
@@ -122,7 +122,7 @@ func TestTablesOfNewModules(t *testing.T) {
 		code, err := os.ReadFile(filepath.Join(folder, goPackageName(name)+".go"))
 		require.NoError(t, err)
 		require.Contains(t, string(code), "INSERT INTO "+table+" (")
-		db, err := storage.New(storage.Params{Module: name, Dir: t.TempDir(), Migrations: os.DirFS(filepath.Join(folder, "migrations")), Log: log})
+		db, err := moduledb.New(moduledb.Params{Module: name, Dir: t.TempDir(), Migrations: os.DirFS(filepath.Join(folder, "migrations")), Log: log})
 		require.NoError(t, err)
 		eventlog.New(db)
 		_, err = schedule.New(db, nil, log, time.Now)

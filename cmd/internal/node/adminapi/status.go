@@ -17,9 +17,9 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/work/flow"
-	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/relay"
@@ -33,7 +33,7 @@ type ModuleStatusReporter struct {
 		FailedSchedules() []schedule.State
 		Flows() flow.Admin
 		Schedules(context.Context) ([]schedule.State, error)
-		Stores() []*storage.DB
+		Stores() []*moduledb.DB
 	}
 	Brokers  func() admin.Brokers
 	Statuses *kernel.StatusTable
@@ -181,7 +181,7 @@ func (r *ModuleStatusReporter) schedulesAndTimers(ctx context.Context, faults ma
 // storeStatus describes a module's database. It returns nil for a module without one.
 func (r *ModuleStatusReporter) storeStatus(module string) *admin.StoreStatus {
 	stores := r.Host.Stores()
-	at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == module })
+	at := slices.IndexFunc(stores, func(d *moduledb.DB) bool { return d.Module() == module })
 	if at < 0 {
 		return nil
 	}

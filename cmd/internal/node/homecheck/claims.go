@@ -9,13 +9,13 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/backup/topology"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 )
 
 // StoreHost gives StoreClaimer access to the modules' databases. *kernel.Host implements it.
 type StoreHost interface {
-	Stores() []*storage.DB
-	ClaimHomes(ctx context.Context, agree func(context.Context, *storage.DB) error) error
+	Stores() []*moduledb.DB
+	ClaimHomes(ctx context.Context, agree func(context.Context, *moduledb.DB) error) error
 }
 
 // StoreClaimer gets the cluster's permission for this node to run its modules on SQLite. Only one node may run such a module. That node is
@@ -33,7 +33,7 @@ type StoreClaimer struct {
 	Restored *RestoredStores
 	// OnClaimed is called for each SQLite database that the cluster allows this node to use, before the database's module starts. It
 	// may be nil.
-	OnClaimed func(context.Context, *storage.DB)
+	OnClaimed func(context.Context, *moduledb.DB)
 
 	refused refusedStores
 }
@@ -55,7 +55,7 @@ func (c *StoreClaimer) ClaimDatabaseOwnership(ctx context.Context) error {
 	if err := c.Restored.awaitPeers(ctx, c.Cluster); err != nil {
 		return err
 	}
-	return c.refused.explainRefusals(c.Host.ClaimHomes(ctx, func(ctx context.Context, d *storage.DB) error {
+	return c.refused.explainRefusals(c.Host.ClaimHomes(ctx, func(ctx context.Context, d *moduledb.DB) error {
 		if err := c.checkSameDatabase(ctx, d); err != nil || d.Shared() {
 			return err
 		}
@@ -81,7 +81,7 @@ func (c *StoreClaimer) ClaimDatabaseOwnership(ctx context.Context) error {
 func (c *StoreClaimer) MarkDatabasesClosed(ctx context.Context) error {
 	stores := c.Host.Stores()
 	err := c.Cluster.Close(ctx, func(ctx context.Context, h cluster.Home) error {
-		at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == h.Module })
+		at := slices.IndexFunc(stores, func(d *moduledb.DB) bool { return d.Module() == h.Module })
 		if at < 0 {
 			return errors.New("the node no longer has that store") // the error keeps the cluster from recording a version ID that no store has
 		}

@@ -9,8 +9,8 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg"
-	"holon/modules/storage"
 	"holon/transport/runtime/wake"
 )
 
@@ -18,7 +18,7 @@ import (
 // SQLite and the other PostgreSQL, or they may use different PostgreSQL schemas.
 //
 // A database that a different program created is refused too, unless a peer already uses it.
-func (c *StoreClaimer) checkSameDatabase(ctx context.Context, d *storage.DB) error {
+func (c *StoreClaimer) checkSameDatabase(ctx context.Context, d *moduledb.DB) error {
 	if d.Shared() {
 		if err := c.Cluster.AwaitMembers(ctx); err != nil {
 			return err
@@ -42,7 +42,7 @@ func (c *StoreClaimer) checkSameDatabase(ctx context.Context, d *storage.DB) err
 const otherProgramTimeout = 3 * time.Second
 
 // compareStoreWithPeers checks that all peers that run a module use the same database for it as this node. It does not retry.
-func (c *StoreClaimer) compareStoreWithPeers(ctx context.Context, d *storage.DB) error {
+func (c *StoreClaimer) compareStoreWithPeers(ctx context.Context, d *moduledb.DB) error {
 	peerHasSameStore := false
 	for _, peer := range c.Cluster.View().Nodes {
 		m, has := peer.Module(d.Module())
@@ -78,7 +78,7 @@ func (c *StoreClaimer) compareStoreWithPeers(ctx context.Context, d *storage.DB)
 
 // dataMismatchError returns the error for a peer that uses a different database for a module than this node. The argument difference
 // describes the peer's database, and follows the words "that node".
-func dataMismatchError(d *storage.DB, peer cluster.Node, difference string) error {
+func dataMismatchError(d *moduledb.DB, peer cluster.Node, difference string) error {
 	return &exit.Error{Code: exit.Corrupt, Text: fmt.Sprintf("node %s at %s has different data for module %s: that node %s", peer.Name, peer.Addr, d.Module(), difference),
 		Next: "start all nodes that run " + d.Module() + " with the same --database and --database-prefix, or stop the other one first"}
 }

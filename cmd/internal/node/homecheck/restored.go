@@ -11,7 +11,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/backup/topology"
 	"holon/cmd/internal/datadir/moves"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 )
 
 // rejoinTimeout is how long running nodes may take to find a node that has come back. They try to reach a lost peer every 8 to 12
@@ -67,7 +67,7 @@ func (r *RestoredStores) awaitPeers(ctx context.Context, members *cluster.Cluste
 
 // dropOutdatedRestoreRecords deletes the records that wrongly mark a database as just restored from a backup. A record is outdated
 // once its database has been used, replaced or copied to PostgreSQL.
-func (r *RestoredStores) dropOutdatedRestoreRecords(stores []*storage.DB) {
+func (r *RestoredStores) dropOutdatedRestoreRecords(stores []*moduledb.DB) {
 	for _, d := range stores {
 		if o, ok := r.Origins[d.Module()]; ok && (d.Shared() || !d.Placed() || o.StoreID != d.StoreID()) {
 			delete(r.Origins, d.Module())
@@ -81,7 +81,7 @@ func (r *RestoredStores) dropOutdatedRestoreRecords(stores []*storage.DB) {
 //
 // The result is nil if the operator named the module in `holon restore --only`. It is also nil if d is not the restored database. The
 // databases' IDs are compared, because a move can give the module a different database while the node runs.
-func (r *RestoredStores) newDataOverwriteCheck(d *storage.DB) func(cluster.Home) bool {
+func (r *RestoredStores) newDataOverwriteCheck(d *moduledb.DB) func(cluster.Home) bool {
 	o, ok := r.Origins[d.Module()]
 	if !ok || o.NamedByOperator || o.StoreID != d.StoreID() {
 		return nil

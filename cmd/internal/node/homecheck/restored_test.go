@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/backup/topology"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
-	"holon/modules/storage"
 )
 
 // TestOriginOfAStoreOnAServerIsDropped covers holon db copy right after a restore. An origin that stayed would delay every later start.
@@ -20,16 +20,16 @@ func TestOriginOfAStoreOnAServerIsDropped(t *testing.T) {
 	t.Parallel()
 	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
 	schema := fstest.MapFS{"0001_rows.sql": {Data: []byte("-- +goose Up\nCREATE TABLE rows (n BIGINT);")}}
-	inFile, err := storage.New(storage.Params{Module: "order", Dir: dir, Migrations: schema, NewStore: true, Log: log})
+	inFile, err := moduledb.New(moduledb.Params{Module: "order", Dir: dir, Migrations: schema, NewStore: true, Log: log})
 	require.NoError(t, err)
 	require.NoError(t, inFile.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, inFile.Close(context.WithoutCancel(t.Context()))) })
 	database, err := postgres.Parse("postgres://holon@127.0.0.1/holon") // it is never opened
 	require.NoError(t, err)
-	onServer, err := storage.New(storage.Params{Module: "user", Dir: dir, Migrations: schema, Server: &storage.Server{Database: database}, Log: log})
+	onServer, err := moduledb.New(moduledb.Params{Module: "user", Dir: dir, Migrations: schema, Server: &moduledb.Server{Database: database}, Log: log})
 	require.NoError(t, err)
 
-	stores := []*storage.DB{inFile, onServer}
+	stores := []*moduledb.DB{inFile, onServer}
 	r := RestoredStores{DataDir: dir, Origins: map[string]topology.RestoreOrigin{}}
 	for _, d := range stores {
 		r.Origins[d.Module()] = topology.RestoreOrigin{StoreID: d.StoreID()}

@@ -11,9 +11,9 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/lifecycle"
 	"holon/cmd/internal/settings"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/kernel"
-	"holon/modules/storage"
 	"holon/transport/contract"
 )
 
@@ -55,7 +55,7 @@ func (l *LocalModules) CanMove(module string) error {
 	return err
 }
 
-func (l *LocalModules) Store(module string) *storage.DB { return l.Host.Store(module) }
+func (l *LocalModules) Store(module string) *moduledb.DB { return l.Host.Store(module) }
 
 func (l *LocalModules) State(module string) (placed, running bool) {
 	placed = slices.Contains(l.Host.Placed(), module)

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlite"
-	"holon/modules/storage"
 	"holon/transport/runtime/wake"
 )
 
@@ -97,7 +97,7 @@ func (s *pageSender) recordAckAndResetMessage() {
 
 // sendStoppedModuleFile sends all pages of a stopped module's SQLite file. It holds the module's file lock meanwhile.
 func (s *pageSender) sendStoppedModuleFile(ctx context.Context, dataDir string) error {
-	return storage.CutStopped(ctx, dataDir, []string{s.next.Module}, func(_ []*storage.DB, cut *sqlite.Cut) error {
+	return moduledb.CutStopped(ctx, dataDir, []string{s.next.Module}, func(_ []*moduledb.DB, cut *sqlite.Cut) error {
 		return cut.Snapshots[0].Read(ctx, func(ctx context.Context, db sqlconn.DBTX) error {
 			m := &s.next
 			if err := db.QueryRowContext(ctx, "SELECT page_size, page_count FROM pragma_page_size, pragma_page_count").Scan(&m.PageSize, &m.PageCount); err != nil {

@@ -7,7 +7,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir/moves"
 	"holon/modules"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 )
 
 // Params holds the dependencies for moving modules to and from this node.
@@ -46,7 +46,7 @@ type Modules interface {
 	// State reports whether the module belongs to this node (placed), and whether it is running.
 	State(module string) (placed, running bool)
 	// Store returns the database of a module that is on this node or about to move here. It returns nil if the module has no database.
-	Store(module string) *storage.DB
+	Store(module string) *moduledb.DB
 	// ModuleSettings returns a module's settings, including those of its connections to brokers and webhooks. Secrets are hidden.
 	ModuleSettings(module string) map[string]string
 

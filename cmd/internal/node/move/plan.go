@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"holon/cmd/internal/admin"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlite"
-	"holon/modules/storage"
 )
 
 // These values of admin.MovePlan.Engine stand for a module on SQLite and a module without a database. For PostgreSQL, the field holds
@@ -63,7 +63,7 @@ func localStoreID(p *Params, module string) (string, error) {
 	case db.StoreID() != "" || db.Shared():
 		return db.StoreID(), nil
 	default:
-		return storage.RecordedStoreID(p.Node.DataDir, module)
+		return moduledb.RecordedStoreID(p.Node.DataDir, module)
 	}
 }
 

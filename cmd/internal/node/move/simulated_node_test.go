@@ -16,8 +16,8 @@ import (
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/node/lifecycle"
 	"holon/modules"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/status"
 )
 
@@ -35,7 +35,7 @@ type testNode struct {
 
 	// The following fields are guarded by testCluster.modulesMu.
 	prepared, placed, running bool
-	db                        *storage.DB
+	db                        *moduledb.DB
 	migrations                int
 	settings                  map[string]string
 	// failingHolds is how many of the next calls of PauseAndStop fail. startErr is the error of each call of Start.
@@ -88,7 +88,7 @@ func (tc *testCluster) write(pages int) {
 	defer tc.modulesMu.Unlock()
 	for _, n := range tc.all() {
 		if n.running && n.db != nil && !n.dead.Load() {
-			if _, err := storage.SQL(n.db).Exec("INSERT INTO rows1 (data) VALUES (randomblob($1))", pages*4000); err != nil {
+			if _, err := moduledb.SQL(n.db).Exec("INSERT INTO rows1 (data) VALUES (randomblob($1))", pages*4000); err != nil {
 				tc.t.Errorf("write on node %s: %v", n.name, err)
 			}
 			tc.rowsWritten++
@@ -114,7 +114,7 @@ func (n *testNode) State(string) (placed, running bool) {
 	return placed, running
 }
 
-func (n *testNode) Store(string) (db *storage.DB) {
+func (n *testNode) Store(string) (db *moduledb.DB) {
 	n.withLock(func() { db = n.db })
 	return db
 }
@@ -141,7 +141,7 @@ func (n *testNode) wire() (err error) {
 	for i := 1; i <= n.migrations; i++ {
 		files[fmt.Sprintf("%05d_rows.sql", i)] = &fstest.MapFile{Data: fmt.Appendf(nil, "-- +goose Up\nCREATE TABLE rows%d (id INTEGER PRIMARY KEY, data BLOB);\n", i)}
 	}
-	if n.db, err = storage.New(storage.Params{Module: module, Dir: n.dir, Migrations: files, Log: slog.New(slog.DiscardHandler)}); err == nil {
+	if n.db, err = moduledb.New(moduledb.Params{Module: module, Dir: n.dir, Migrations: files, Log: slog.New(slog.DiscardHandler)}); err == nil {
 		_ = eventlog.New(n.db)
 	}
 	return err
@@ -178,7 +178,7 @@ func (n *testNode) checkHome() {
 	}
 	var rows int
 	var integrity string
-	err := storage.SQL(n.db).QueryRow("SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM rows1").Scan(&rows, &integrity)
+	err := moduledb.SQL(n.db).QueryRow("SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM rows1").Scan(&rows, &integrity)
 	if err != nil || rows != tc.rowsWritten || integrity != "ok" {
 		tc.t.Errorf("node %s has %d rows of %d: %s, %v", n.name, rows, tc.rowsWritten, integrity, err)
 	}

@@ -14,8 +14,8 @@ import (
 	"holon/cmd"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/status"
@@ -45,13 +45,13 @@ func main() {
 
 // ledger keeps the balance of each account.
 type ledger struct {
-	store       *storage.Queries[sqlconn.DBTX]
+	store       *moduledb.Queries[sqlconn.DBTX]
 	handlerRuns prometheus.Counter
 }
 
-func newLedger(db *storage.DB, metrics prometheus.Registerer) (*ledger, error) {
+func newLedger(db *moduledb.DB, metrics prometheus.Registerer) (*ledger, error) {
 	l := &ledger{
-		store:       storage.Bind(db, func(_ context.Context, sql sqlconn.DBTX) (sqlconn.DBTX, error) { return sql, nil }),
+		store:       moduledb.Bind(db, func(_ context.Context, sql sqlconn.DBTX) (sqlconn.DBTX, error) { return sql, nil }),
 		handlerRuns: prometheus.NewCounter(prometheus.CounterOpts{Name: "ledger_handler_runs_total", Help: "Runs of the handler, also those that were rolled back."}),
 	}
 	return l, metrics.Register(l.handlerRuns)

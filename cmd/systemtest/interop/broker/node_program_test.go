@@ -14,8 +14,8 @@ import (
 	"holon/cmd"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/web"
@@ -108,7 +108,7 @@ func recordingModule(name, subscriber string, topic contract.Topic[change], own 
 
 // recorder has the event handler and the HTTP handlers of a recording module.
 type recorder struct {
-	store  *storage.Queries[recorderQueries]
+	store  *moduledb.Queries[recorderQueries]
 	outbox *events.Outbox
 }
 
@@ -118,8 +118,8 @@ type recorderQueries struct {
 	insertEffect *sql.Stmt
 }
 
-func newRecorder(db *storage.DB, outbox *events.Outbox) *recorder {
-	return &recorder{outbox: outbox, store: storage.Bind(db, func(ctx context.Context, db sqlconn.DBTX) (recorderQueries, error) {
+func newRecorder(db *moduledb.DB, outbox *events.Outbox) *recorder {
+	return &recorder{outbox: outbox, store: moduledb.Bind(db, func(ctx context.Context, db sqlconn.DBTX) (recorderQueries, error) {
 		record, err := db.PrepareContext(ctx, "INSERT INTO effects VALUES ($1, (SELECT coalesce(max(place), 0) + 1 FROM effects WHERE key = $1), $2)")
 		return recorderQueries{db, record}, err
 	})}

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/work/eventlog"
@@ -102,7 +103,7 @@ func withTenantVar(ctx context.Context, db *sql.DB, tenant string, query func(*s
 
 // museum is a module on PostgreSQL that handles its own events. It is built without modulestest, so that it can run behind PgBouncer.
 type museum struct {
-	store *storage.DB
+	store *moduledb.DB
 	db    *sql.DB
 	log   *eventlog.Log
 }
@@ -130,12 +131,12 @@ func openMuseum(t *testing.T, address string) *museum {
 	require.NoError(t, err)
 	_, err = postgres.Prepare(t.Context(), database, database, []string{"museum"})
 	require.NoError(t, err)
-	store, err := storage.New(storage.Params{
-		Module: "museum", Dir: t.TempDir(), Server: &storage.Server{Database: database}, Log: slog.New(slog.DiscardHandler),
+	store, err := moduledb.New(moduledb.Params{
+		Module: "museum", Dir: t.TempDir(), Server: &moduledb.Server{Database: database}, Log: slog.New(slog.DiscardHandler),
 		Migrations: fstest.MapFS{"00001_visits.sql": {Data: []byte(migration)}},
 	})
 	require.NoError(t, err)
-	m := &museum{store: store, db: storage.SQL(store), log: eventlog.New(store)}
+	m := &museum{store: store, db: moduledb.SQL(store), log: eventlog.New(store)}
 	require.NoError(t, store.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, store.Close(context.WithoutCancel(t.Context()))) })
 	return m

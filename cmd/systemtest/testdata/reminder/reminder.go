@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"holon/modules"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
-	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -50,12 +50,14 @@ func WithCron(cron string) modules.Module {
 		modules.Schedules(func(n notes) []schedule.Schedule {
 			return []schedule.Schedule{{Name: Sweep, Cron: cron, Run: n.sweep}}
 		}),
-		func(db *storage.DB) notes {
-			return notes{storage.Bind(db, func(_ context.Context, tx sqlconn.DBTX) (sqlconn.DBTX, error) { return tx, nil })}
+		func(db *moduledb.DB) notes {
+			return notes{moduledb.Bind(db, func(_ context.Context, tx sqlconn.DBTX) (sqlconn.DBTX, error) { return tx, nil })}
 		})
 }
 
-type notes struct{ *storage.Queries[sqlconn.DBTX] }
+type notes struct {
+	*moduledb.Queries[sqlconn.DBTX]
+}
 
 func (n notes) due(ctx context.Context, r Reminder) error {
 	tx, err := n.Within(ctx)

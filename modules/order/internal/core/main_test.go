@@ -16,8 +16,8 @@ import (
 	"holon/modules/order"
 	"holon/modules/order/internal/core"
 	"holon/modules/order/internal/store"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/work/replies"
-	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/user"
 	"holon/transport/contract"
@@ -54,7 +54,7 @@ type testStore struct {
 	*store.Store
 	db      *sql.DB
 	replies *idempotency.Store
-	engine  *storage.DB
+	engine  *moduledb.DB
 	metrics *prometheus.Registry
 }
 
@@ -100,10 +100,10 @@ func openStore(t testing.TB) *testStore {
 	migrations, err := fs.Sub(store.Migrations, "migrations")
 	require.NoError(t, err)
 	metrics := prometheus.NewRegistry()
-	db, err := storage.New(storage.Params{
+	db, err := moduledb.New(moduledb.Params{
 		Module: "order", Dir: t.TempDir(), Migrations: migrations, Metrics: metrics, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
-	s := &testStore{Store: store.New(storage.SQL(db)), db: storage.SQL(db), engine: db, metrics: metrics,
+	s := &testStore{Store: store.New(moduledb.SQL(db)), db: moduledb.SQL(db), engine: db, metrics: metrics,
 		replies: (*idempotency.Store)(replies.NewOnTable(db, "answers", slog.New(slog.DiscardHandler)))}
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/order/internal/store"
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 )
 
 // TestPlans pins the index that SQLite uses for each query. SQLite chooses by estimates, and a query that scans all orders still
@@ -42,7 +42,7 @@ func plans(t *testing.T) map[string]string {
 	t.Helper()
 	migrations, err := fs.Sub(store.Migrations, "migrations")
 	require.NoError(t, err)
-	d, err := storage.New(storage.Params{
+	d, err := moduledb.New(moduledb.Params{
 		Module: "order", Dir: t.TempDir(), Migrations: migrations, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	require.NoError(t, d.Open(t.Context()))
@@ -54,7 +54,7 @@ func plans(t *testing.T) map[string]string {
 		source, err := os.ReadFile(file)
 		require.NoError(t, err)
 		for _, query := range namedQuery.FindAllStringSubmatch(string(source), -1) {
-			byName[query[1]], err = explain(t.Context(), storage.SQL(d), query[0])
+			byName[query[1]], err = explain(t.Context(), moduledb.SQL(d), query[0])
 			require.NoError(t, err, query[0])
 		}
 	}

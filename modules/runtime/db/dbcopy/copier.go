@@ -10,13 +10,13 @@ import (
 	"path/filepath"
 
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/pg/presence"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 // Params are the arguments of NewCopier.
@@ -25,11 +25,11 @@ type Params struct {
 	DataDir string
 	// Server is the PostgreSQL database.
 	Server postgres.Config
-	// Prefix begins the name of each module's schema, as in storage.Server.
+	// Prefix begins the name of each module's schema, as in moduledb.Server.
 	Prefix string
 	// Store returns a module's database, not yet opened. It must have the migrations of all its components, such as the event log. If
 	// server is nil, the database is an SQLite file in dataDir. Otherwise it is on PostgreSQL.
-	Store func(module, dataDir string, server *storage.Server) (*storage.DB, error)
+	Store func(module, dataDir string, server *moduledb.Server) (*moduledb.DB, error)
 	// Node is this node's name, and may be empty. It appears in the error of another process that finds the data locked.
 	Node string
 	// Tell receives progress messages for the operator. It may be nil.
@@ -104,7 +104,7 @@ func NewCopier(p Params) (*Copier, error) {
 // CopyToPostgres copies a module's data from its SQLite file to PostgreSQL, and moves the file aside. It does nothing for a module
 // without data.
 //
-// Besides errors of storage.DB.Open and PostgreSQL, it returns:
+// Besides errors of moduledb.DB.Open and PostgreSQL, it returns:
 //   - *disk.LockedError if a node has the file open;
 //   - *pg.NoSchemaError if the schema is missing and the database user may not create it;
 //   - *ExistsError or *store.ForeignError if the schema holds other data;
@@ -116,7 +116,7 @@ func (c *Copier) CopyToPostgres(ctx context.Context, module string) (Result, err
 // CopyToSQLite copies a module's data from PostgreSQL to a file in the data dir, and renames the schema so that no node finds it. It
 // does nothing for a module without data.
 //
-// Besides errors of storage.DB.Open and PostgreSQL, it returns:
+// Besides errors of moduledb.DB.Open and PostgreSQL, it returns:
 //   - *RunningError if nodes are using the data;
 //   - *ExistsError if the data dir holds, or has a record of, another store of the module;
 //   - *MismatchError, *IncompatibleError or *migrate.LaterSchemaError.
@@ -164,7 +164,7 @@ func (c *Copier) run(ctx context.Context, module string, work func(*moduleCopy, 
 // replacedDir returns the folder for the SQLite files that have been copied. The first call creates the folder.
 func (c *Copier) replacedDir() (_ string, err error) {
 	if c.replacedName == "" {
-		c.replacedName, err = storage.MakeReplacedDir(c.DataDir)
+		c.replacedName, err = moduledb.MakeReplacedDir(c.DataDir)
 	}
 	return filepath.Join(c.DataDir, c.replacedName), err
 }
@@ -194,13 +194,13 @@ func (c *moduleCopy) stagingDir() string { return filepath.Join(c.DataDir, stagi
 
 func (c *moduleCopy) schemaName() string { return c.Prefix + c.module }
 
-func (c *moduleCopy) serverConfig() storage.Server {
-	return storage.Server{Database: c.Server, Prefix: c.Prefix, Writers: 1}
+func (c *moduleCopy) serverConfig() moduledb.Server {
+	return moduledb.Server{Database: c.Server, Prefix: c.Prefix, Writers: 1}
 }
 
 // migrate runs the module's migrations by opening its database and closing it again. This also checks the database, and leaves an
 // SQLite file without a journal.
-func (c *moduleCopy) migrate(ctx context.Context, dataDir string, server *storage.Server) (storeID string, err error) {
+func (c *moduleCopy) migrate(ctx context.Context, dataDir string, server *moduledb.Server) (storeID string, err error) {
 	db, err := c.Store(c.module, dataDir, server)
 	if err != nil {
 		return "", err
@@ -214,7 +214,7 @@ func (c *moduleCopy) migrate(ctx context.Context, dataDir string, server *storag
 
 // migrateInStagingDir runs the module's migrations without changing the real data dir. It uses an empty temporary folder as the data
 // dir instead. If server is nil, this creates a new SQLite file in that folder. Otherwise it migrates the PostgreSQL schema.
-func (c *moduleCopy) migrateInStagingDir(ctx context.Context, server *storage.Server) error {
+func (c *moduleCopy) migrateInStagingDir(ctx context.Context, server *moduledb.Server) error {
 	if err := removeStagingDir(c.DataDir); err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func (c *moduleCopy) hasSQLiteFile() (bool, error) {
 	case !errors.Is(err, fs.ErrNotExist):
 		return false, err
 	}
-	for _, suffix := range storage.Suffixes {
+	for _, suffix := range moduledb.Suffixes {
 		if _, err := os.Lstat(path + suffix); err == nil {
 			return false, fmt.Errorf("%s exists without its database file: put the database file back, or move the journal away", path+suffix)
 		}
@@ -295,7 +295,7 @@ func (c *moduleCopy) compareTables(ctx context.Context, server sqlconn.DBTX) (eq
 
 // checkMigrated returns ErrPendingMigrations if a database lacks any of this binary's migrations. data is a connection to the
 // database, and db supplies the migrations.
-func checkMigrated(ctx context.Context, db *storage.DB, data sqlconn.DBTX) error {
+func checkMigrated(ctx context.Context, db *moduledb.DB, data sqlconn.DBTX) error {
 	behind, err := db.NeedsMigration(ctx, data)
 	if behind {
 		return fmt.Errorf("module %s cannot be checked: %w", db.Module(), ErrPendingMigrations)

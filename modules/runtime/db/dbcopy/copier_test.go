@@ -17,6 +17,7 @@ import (
 
 	"holon/modules/runtime/db/dbcopy"
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/pg/presence"
 	"holon/modules/runtime/db/postgres"
@@ -26,7 +27,6 @@ import (
 	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/deploy/migrate"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
@@ -43,29 +43,29 @@ INSERT INTO currencies VALUES ('EUR');
 // module is the database of the module order, with its event log and its schedules.
 type module struct {
 	*eventlog.Log
-	db  *storage.DB
-	sql *storage.Queries[sqlconn.DBTX]
+	db  *moduledb.DB
+	sql *moduledb.Queries[sqlconn.DBTX]
 }
 
-func newModule(name, dir string, server *storage.Server, migrations fs.FS) (m module, err error) {
-	m.db, err = storage.New(storage.Params{Module: name, Dir: dir, Server: server, Migrations: migrations, Log: slog.New(slog.DiscardHandler)})
+func newModule(name, dir string, server *moduledb.Server, migrations fs.FS) (m module, err error) {
+	m.db, err = moduledb.New(moduledb.Params{Module: name, Dir: dir, Server: server, Migrations: migrations, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return m, err
 	}
 	m.Log = eventlog.New(m.db)
-	m.sql = storage.Bind(m.db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
+	m.sql = moduledb.Bind(m.db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
 	_, err = schedule.New(m.db, nil, slog.New(slog.DiscardHandler), time.Now)
 	return m, err
 }
 
 // open opens the module's database until the test ends or it is closed.
-func open(t testing.TB, dir string, server *storage.Server) module {
+func open(t testing.TB, dir string, server *moduledb.Server) module {
 	t.Helper()
 	return openWith(t, schema, dir, server)
 }
 
 // openWith is like open, for a module with other migrations.
-func openWith(t testing.TB, migrations fs.FS, dir string, server *storage.Server) module {
+func openWith(t testing.TB, migrations fs.FS, dir string, server *moduledb.Server) module {
 	t.Helper()
 	m, err := newModule("order", dir, server, migrations)
 	require.NoError(t, err)
@@ -165,11 +165,11 @@ func rows(t *testing.T, path string) map[string][]string {
 }
 
 // database returns a new PostgreSQL database without schemas.
-func database(t testing.TB) *storage.Server {
+func database(t testing.TB) *moduledb.Server {
 	t.Helper()
 	config, err := postgres.Parse(postgrestest.Database(t))
 	require.NoError(t, err)
-	return &storage.Server{Database: config, Writers: 2}
+	return &moduledb.Server{Database: config, Writers: 2}
 }
 
 // copyFunc copies a module's data in one of the two directions.
@@ -181,15 +181,15 @@ var (
 )
 
 // run runs the copy once. before may be nil.
-func (c copyFunc) run(t testing.TB, dir string, server *storage.Server, before func(string) error) (r dbcopy.Result, err error) {
+func (c copyFunc) run(t testing.TB, dir string, server *moduledb.Server, before func(string) error) (r dbcopy.Result, err error) {
 	t.Helper()
 	return c.runWith(t, schema, dir, server, before)
 }
 
 // runWith is like run, for a module with other migrations.
-func (c copyFunc) runWith(t testing.TB, migrations fs.FS, dir string, server *storage.Server, before func(string) error) (r dbcopy.Result, err error) {
+func (c copyFunc) runWith(t testing.TB, migrations fs.FS, dir string, server *moduledb.Server, before func(string) error) (r dbcopy.Result, err error) {
 	t.Helper()
-	p := dbcopy.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {
+	p := dbcopy.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *moduledb.Server) (*moduledb.DB, error) {
 		m, err := newModule(name, dir, server, migrations)
 		return m.db, err
 	}}
@@ -274,7 +274,7 @@ func TestNewDeliveries(t *testing.T) {
 	m.close(t)
 	_, err := copyTableToPostgres.run(t, dir, server, nil)
 	require.NoError(t, err)
-	for _, where := range []*storage.Server{server, nil} {
+	for _, where := range []*moduledb.Server{server, nil} {
 		m = open(t, dir, where)
 		last, err := m.Ports().Log.Open(t.Context(), 0, 1000)
 		require.NoError(t, err)
@@ -364,7 +364,7 @@ func TestServerDies(t *testing.T) {
 	dir, postgresql := t.TempDir(), postgrestest.Start(t)
 	config, err := postgres.Parse(postgresql.Database(t))
 	require.NoError(t, err)
-	server := &storage.Server{Database: config, Writers: 2}
+	server := &moduledb.Server{Database: config, Writers: 2}
 	m := open(t, dir, nil)
 	m.fill(t)
 	m.close(t)

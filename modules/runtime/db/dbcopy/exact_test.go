@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/dbcopy"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/sqlconn"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -24,7 +24,7 @@ type customModule struct {
 	t          *testing.T
 	migrations fstest.MapFS
 	dir        string
-	server     *storage.Server
+	server     *moduledb.Server
 }
 
 // newCustomModule takes one migration for SQLite and one for PostgreSQL.
@@ -39,7 +39,7 @@ func newCustomModule(t *testing.T, file, server string) customModule {
 }
 
 // exec runs statements on PostgreSQL, or on SQLite if where is nil, and returns the value of the last statement.
-func (o customModule) exec(where *storage.Server, statements ...string) (value string) {
+func (o customModule) exec(where *moduledb.Server, statements ...string) (value string) {
 	o.t.Helper()
 	m := openWith(o.t, o.migrations, o.dir, where)
 	defer m.close(o.t)
@@ -69,7 +69,7 @@ func TestIDsAreNotUsedAgain(t *testing.T) {
 		CREATE SEQUENCE numbers; CREATE TABLE unowned (id bigint PRIMARY KEY DEFAULT nextval('numbers'), n bigint);
 		CREATE TABLE unused (id bigserial PRIMARY KEY, n bigint)`)
 	// use generates three IDs in each table, deletes the last two rows, and checks the last ID.
-	use := func(where *storage.Server, last string) {
+	use := func(where *moduledb.Server, last string) {
 		t.Helper()
 		for table, gone := range map[string]string{"serials": "n > 1", "emptied": "true", "unowned": "n > 1"} {
 			insert := "INSERT INTO " + table + " (n) VALUES "
@@ -93,7 +93,7 @@ func TestValuesThatWouldChange(t *testing.T) {
 	o := newCustomModule(t, "CREATE TABLE things "+columns, "CREATE TABLE things "+columns)
 	o.exec(nil, `INSERT INTO things VALUES ('fine', 1.5, 0.1, true, -32768, 2147483647, 'é', 'ééé', '0a1b2c3d-0000-4000-8000-00000000000f', '{"a":  1}')`,
 		"INSERT INTO things (id) VALUES ('odd') RETURNING id")
-	refused := func(c copyFunc, where *storage.Server, column, value string) {
+	refused := func(c copyFunc, where *moduledb.Server, column, value string) {
 		t.Helper()
 		o.exec(where, "UPDATE things SET "+column+" = "+value+" WHERE id = 'odd' RETURNING id")
 		var unlike *dbcopy.IncompatibleError
@@ -189,7 +189,7 @@ func TestCopyThatTheStandbyLacks(t *testing.T) {
 	pair := postgrestest.StartPair(t)
 	config, err := postgres.Parse(pair.Database)
 	require.NoError(t, err)
-	o := customModule{t, schema, t.TempDir(), &storage.Server{Database: config, Writers: 1}}
+	o := customModule{t, schema, t.TempDir(), &moduledb.Server{Database: config, Writers: 1}}
 	o.exec(nil, "INSERT INTO currencies VALUES ('JPY') RETURNING name")
 	_, err = copyTableToPostgres.run(t, o.dir, o.server, func(step string) error {
 		if step != "commit order" {

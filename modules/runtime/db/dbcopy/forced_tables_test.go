@@ -12,11 +12,11 @@ import (
 
 	"holon/modules/runtime/db/dbcopy"
 	"holon/modules/runtime/db/engine"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -42,10 +42,10 @@ func TestCopyRowsOfAllTenants(t *testing.T) {
 			address := storagetest.OwnerAddress(t, postgrestest.Database(t))
 			server := storagetest.ServerAt(t, address)
 			dir := t.TempDir()
-			newStore := func(name, dir string, server *storage.Server) (*storage.DB, error) {
-				return storage.New(storage.Params{Module: name, Dir: dir, Server: server, Migrations: migrations, Tenant: c.tenant, Log: slog.New(slog.DiscardHandler)})
+			newStore := func(name, dir string, server *moduledb.Server) (*moduledb.DB, error) {
+				return moduledb.New(moduledb.Params{Module: name, Dir: dir, Server: server, Migrations: migrations, Tenant: c.tenant, Log: slog.New(slog.DiscardHandler)})
 			}
-			openAndClose := func(server *storage.Server) engine.Stats {
+			openAndClose := func(server *moduledb.Server) engine.Stats {
 				db, err := newStore("order", dir, server)
 				require.NoError(t, err)
 				require.NoError(t, db.Open(t.Context()))

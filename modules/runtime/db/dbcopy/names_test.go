@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/dbcopy"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/sqlconn"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -19,7 +19,7 @@ func TestNamesThatDifferInADash(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
-	mover, err := dbcopy.NewCopier(dbcopy.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {
+	mover, err := dbcopy.NewCopier(dbcopy.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *moduledb.Server) (*moduledb.DB, error) {
 		m, err := newModule(name, dir, server, schema)
 		return m.db, err
 	}})
@@ -50,7 +50,7 @@ func TestLongNamesWithACommonPrefix(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
-	mover, err := dbcopy.NewCopier(dbcopy.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {
+	mover, err := dbcopy.NewCopier(dbcopy.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *moduledb.Server) (*moduledb.DB, error) {
 		m, err := newModule(name, dir, server, schema)
 		return m.db, err
 	}})

@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/dbcopy"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -28,7 +28,7 @@ func TestUnknownTableOfHolonIsRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir, server := t.TempDir(), database(t)
-			var source *storage.Server
+			var source *moduledb.Server
 			if direction.isOnServer {
 				source = server
 			}
@@ -57,8 +57,8 @@ func TestTablesNamedLikeThoseOfAnUnusedComponent(t *testing.T) {
 		CREATE TABLE schedules (id bigint PRIMARY KEY, outcome text);
 		CREATE TABLE schedule_keepers (name text PRIMARY KEY);
 		INSERT INTO schedule_keepers VALUES ('ada');`)}}
-	store := func(name, dir string, server *storage.Server) (*storage.DB, error) {
-		db, err := storage.New(storage.Params{Module: name, Dir: dir, Server: server, Migrations: migrations, Log: slog.New(slog.DiscardHandler)})
+	store := func(name, dir string, server *moduledb.Server) (*moduledb.DB, error) {
+		db, err := moduledb.New(moduledb.Params{Module: name, Dir: dir, Server: server, Migrations: migrations, Log: slog.New(slog.DiscardHandler)})
 		if err == nil {
 			eventlog.New(db)
 		}
@@ -68,7 +68,7 @@ func TestTablesNamedLikeThoseOfAnUnusedComponent(t *testing.T) {
 	exec := func(statement string) {
 		db, err := store("crew", dir, nil)
 		require.NoError(t, err)
-		pool := storage.SQL(db)
+		pool := moduledb.SQL(db)
 		require.NoError(t, db.Open(t.Context()))
 		_, err = pool.ExecContext(t.Context(), statement)
 		require.NoError(t, err)

@@ -12,12 +12,12 @@ import (
 	"slices"
 
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 // copyToPostgres copies the module's SQLite file into its PostgreSQL schema, and moves the file aside. If an earlier attempt has
@@ -28,7 +28,7 @@ func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 		return err
 	}
 	if !fileExists {
-		recordedID, err := storage.RecordedStoreID(c.DataDir, c.module)
+		recordedID, err := moduledb.RecordedStoreID(c.DataDir, c.module)
 		if err != nil || recordedID == "" || recordedID == c.schemaState.StoreID {
 			c.result.StoreID, c.result.Already = recordedID, recordedID != ""
 			return err
@@ -168,10 +168,10 @@ func (c *moduleCopy) moveFileToReplacedDir() (to string, err error) {
 	if to, err = c.replacedDir(); err != nil {
 		return "", err
 	}
-	if err := storage.RecordServerStore(c.DataDir, c.module, c.result.StoreID, c.Server.Where()); err != nil {
+	if err := moduledb.RecordServerStore(c.DataDir, c.module, c.result.StoreID, c.Server.Where()); err != nil {
 		return "", err
 	}
-	for _, suffix := range append(storage.Suffixes[:], "") {
+	for _, suffix := range append(moduledb.Suffixes[:], "") {
 		name := store.FileOf(c.module) + suffix
 		if err := os.Rename(filepath.Join(c.DataDir, name), filepath.Join(to, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", fmt.Errorf("move the copied file aside: %w", err)
@@ -185,7 +185,7 @@ func (c *moduleCopy) dryRunCopyToPostgres(ctx context.Context) (err error) {
 	if fileExists, err := c.hasSQLiteFile(); err != nil || !fileExists {
 		return err
 	}
-	if c.result.StoreID, err = storage.RecordedStoreID(c.DataDir, c.module); err != nil {
+	if c.result.StoreID, err = moduledb.RecordedStoreID(c.DataDir, c.module); err != nil {
 		return err
 	}
 	if c.schemaState.StoreID != "" && c.result.StoreID != "" && c.schemaState.StoreID != c.result.StoreID {
@@ -211,7 +211,7 @@ func (c *moduleCopy) dryRunCopyToPostgres(ctx context.Context) (err error) {
 
 // tablesAfterMigration returns the tables that PostgreSQL will have after a copy has migrated the schema. It runs the migrations in a
 // transaction, and rolls it back.
-func (c *moduleCopy) tablesAfterMigration(ctx context.Context, db *storage.DB) (tables []*table, err error) {
+func (c *moduleCopy) tablesAfterMigration(ctx context.Context, db *moduledb.DB) (tables []*table, err error) {
 	tx, err := c.conn.BeginTx(ctx, nil)
 	if err != nil {
 		return nil, err

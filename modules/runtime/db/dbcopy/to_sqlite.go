@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/pg/presence"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 	"holon/transport/runtime/wake"
 )
 
@@ -28,7 +28,7 @@ func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	recordedID, err := storage.RecordedStoreID(c.DataDir, c.module)
+	recordedID, err := moduledb.RecordedStoreID(c.DataDir, c.module)
 	if err != nil {
 		return err
 	}
@@ -255,7 +255,7 @@ func (c *moduleCopy) installFile(path string) error {
 	if err := disk.SyncDir(c.DataDir); err != nil {
 		return err
 	}
-	return storage.RecordStore(c.DataDir, c.module, c.result.StoreID)
+	return moduledb.RecordStore(c.DataDir, c.module, c.result.StoreID)
 }
 
 // dryRunCopyToSQLite is a dry run of the copy to SQLite. It reads and converts every row of the PostgreSQL schema, and changes no data.
@@ -263,7 +263,7 @@ func (c *moduleCopy) dryRunCopyToSQLite(ctx context.Context) error {
 	if c.result.StoreID = c.schemaState.StoreID; c.result.StoreID == "" {
 		return nil
 	}
-	recordedID, err := storage.RecordedStoreID(c.DataDir, c.module)
+	recordedID, err := moduledb.RecordedStoreID(c.DataDir, c.module)
 	if err != nil {
 		return err
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/dbcopy"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
-	"holon/modules/storage"
 )
 
 var (
@@ -91,7 +91,7 @@ func TestValuesSurviveCopies(t *testing.T) {
 	r := rand.New(rand.NewPCG(34, 1))
 	want := make(map[int64]sale)
 	var lastID int64
-	use := func(where *storage.Server) {
+	use := func(where *moduledb.Server) {
 		m := openWith(t, o.migrations, o.dir, where)
 		defer m.close(t)
 		m.write(t, func(ctx context.Context, db sqlconn.DBTX) error {

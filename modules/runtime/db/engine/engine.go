@@ -56,5 +56,5 @@ type Reporter interface {
 }
 
 // QueryBinder prepares one set of a module's queries on each write connection, and on one read pool. That pool is readers, or readCommitted
-// for queries from storage.BindReadCommitted.
+// for queries from moduledb.BindReadCommitted.
 type QueryBinder func(ctx context.Context, writers []sqlconn.DBTX, readers, readCommitted sqlconn.DBTX) error

@@ -7,11 +7,11 @@ import (
 	"holon/modules/runtime/db/store"
 )
 
-// OwnershipCheck runs the function that was passed to storage.DB.SetOwnershipCheck, which fails once another node has taken over the
+// OwnershipCheck runs the function that was passed to moduledb.DB.SetOwnershipCheck, which fails once another node has taken over the
 // module.
 type OwnershipCheck struct {
 	module string
-	// fn is nil until storage.DB.SetOwnershipCheck is called.
+	// fn is nil until moduledb.DB.SetOwnershipCheck is called.
 	fn atomic.Pointer[func(context.Context) error]
 }
 

@@ -12,7 +12,7 @@ import (
 	"holon/transport/runtime/tenancy"
 )
 
-// Config holds the settings that both engines need. storage.Params describes them.
+// Config holds the settings that both engines need. moduledb.Params describes them.
 type Config struct {
 	Module, Dir, Node, Release string
 	Migrations                 fs.FS
@@ -23,7 +23,7 @@ type Config struct {
 	Tenant                                  tenancy.Name
 }
 
-// Parts holds everything of one module's database that is the same on both engines. A storage.DB shares it with its engine.
+// Parts holds everything of one module's database that is the same on both engines. A moduledb.DB shares it with its engine.
 type Parts struct {
 	Config     Config
 	Gate       write.Gate

@@ -9,13 +9,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
 	"holon/transport/contract"
 )
 
 func TestPartsWriteTogether(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		s, g := storagetest.OpenTagged(t, p)
 		write := func(end error) error {
 			return s.Write(t.Context(), func(ctx context.Context, q *storagetest.Notes) error {
@@ -37,7 +38,7 @@ func TestPartsWriteTogether(t *testing.T) {
 
 // TestErrorOfAPartUndoesAll makes the part fail after other code has written in the same transaction.
 func TestErrorOfAPartUndoesAll(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		s, g := storagetest.OpenTagged(t, p)
 		called := false
 		err := s.Write(t.Context(), func(ctx context.Context, q *storagetest.Notes) error {
@@ -74,7 +75,7 @@ func TestWithinWithoutATransaction(t *testing.T) {
 		require.ErrorContains(t, g.Tag(ctx, "a", "red"), "not inside a transaction of this database")
 		return nil
 	}))
-	late := storage.Bind(s.DB, storagetest.PrepareNotes)
+	late := moduledb.Bind(s.DB, storagetest.PrepareNotes)
 	require.NoError(t, s.Write(t.Context(), func(ctx context.Context, _ *storagetest.Notes) error {
 		_, err := late.Within(ctx)
 		require.ErrorContains(t, err, "bound after Open")
@@ -84,7 +85,7 @@ func TestWithinWithoutATransaction(t *testing.T) {
 
 // TestAfterCommit checks that each function runs once, in order, after readers can see the write and before Write returns.
 func TestAfterCommit(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		s, _ := storagetest.OpenTagged(t, p)
 		var calls []string
 		require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *storagetest.Notes) error {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -34,7 +34,7 @@ func TestBindAndSQLReadQuestionMarksAlike(t *testing.T) {
 			return q.DB.QueryRowContext(ctx, c.query, c.args...).Scan(&got)
 		}), c.query)
 		require.Equal(t, c.want, got, c.query)
-		require.NoError(t, storage.SQL(s.DB).QueryRowContext(t.Context(), c.query, c.args...).Scan(&got), c.query)
+		require.NoError(t, moduledb.SQL(s.DB).QueryRowContext(t.Context(), c.query, c.args...).Scan(&got), c.query)
 		require.Equal(t, c.want, got, c.query)
 	}
 }

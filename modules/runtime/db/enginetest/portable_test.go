@@ -12,10 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -24,12 +24,12 @@ func portableMigration(up string) *fstest.MapFile {
 }
 
 // openWithEventLog opens a store with an event log, as every module has. run calls a function with the writer's connection.
-func openWithEventLog(t *testing.T, p storage.Params) (db *storage.DB, run func(func(context.Context, sqlconn.DBTX)), err error) {
+func openWithEventLog(t *testing.T, p moduledb.Params) (db *moduledb.DB, run func(func(context.Context, sqlconn.DBTX)), err error) {
 	t.Helper()
-	db, err = storage.New(p)
+	db, err = moduledb.New(p)
 	require.NoError(t, err)
 	eventlog.New(db)
-	q := storage.Bind(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
+	q := moduledb.Bind(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	return db, func(fn func(context.Context, sqlconn.DBTX)) {
 		t.Helper()
@@ -39,7 +39,7 @@ func openWithEventLog(t *testing.T, p storage.Params) (db *storage.DB, run func(
 
 // TestPortableColumns gives the same statements to both engines, and requires the same Go values.
 func TestPortableColumns(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		p.Migrations = fstest.MapFS{"00001_sales.sql": portableMigration(`CREATE TABLE sales (
 			id    bigserial PRIMARY KEY,
 			at    timestamptz NOT NULL DEFAULT now(),
@@ -140,7 +140,7 @@ func TestPortableColumnsRefuse(t *testing.T) {
 
 // TestMigrationsAsEditorsSaveThem also has a Down part, which is never run and so is not refused.
 func TestMigrationsAsEditorsSaveThem(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		saved := func(table string) string {
 			return "\uFEFF--+holon portable\r\n-- +goose Up\r\nCREATE TABLE " + table + " (at timestamptz DEFAULT now(), s text DEFAULT 'é😀');\r\n" +
 				"-- +goose down\r\nALTER TABLE " + table + " ADD old timestamp;\r\n"
@@ -159,14 +159,14 @@ func TestMigrationsAsEditorsSaveThem(t *testing.T) {
 		require.NoError(t, err)
 		for _, table := range []string{"a", "b", "c"} {
 			var text string
-			require.NoError(t, storage.SQL(db).QueryRowContext(t.Context(), "INSERT INTO "+table+" DEFAULT VALUES RETURNING *").Scan(new(time.Time), &text))
+			require.NoError(t, moduledb.SQL(db).QueryRowContext(t.Context(), "INSERT INTO "+table+" DEFAULT VALUES RETURNING *").Scan(new(time.Time), &text))
 			require.Equal(t, "é😀", text)
 		}
 	})
 }
 
 func TestMigrationInACodePageIsRefused(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		p.Migrations = fstest.MapFS{"00001_a.sql": {Data: []byte("-- +goose Up\nCREATE TABLE a (s text DEFAULT 'Caf\xe9');\n")}}
 		_, _, err := openWithEventLog(t, p)
 		require.ErrorContains(t, err, "00001_a.sql: line 2 is not UTF-8 text: save the file as UTF-8")
@@ -176,7 +176,7 @@ func TestMigrationInACodePageIsRefused(t *testing.T) {
 // TestChangeToPortableColumns follows the comment of internal/portable, with rows that were written before.
 func TestChangeToPortableColumns(t *testing.T) {
 	testenv.SkipIfRace(t)
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		migrations := fstest.MapFS{"00001_posts.sql": storagetest.Migration("CREATE TABLE posts (at timestamptz);")}
 		p.Migrations = migrations
 		at := time.Now().In(time.FixedZone("JST", 9*3600))
@@ -234,7 +234,7 @@ func TestProblems(t *testing.T) {
 }
 
 func TestTableWithANameOfHolon(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		p.Migrations = fstest.MapFS{"00001_events.sql": storagetest.Migration("CREATE TABLE events (id text);")}
 		_, _, err := openWithEventLog(t, p)
 		require.ErrorContains(t, err, "table events: holon keeps a table of its own with this name")

@@ -17,17 +17,17 @@ import (
 	"go.uber.org/goleak"
 
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 
 // openUseAndCloseStore uses a store as a node does for one run of its module. The run leaves a row and a run of its schedule.
-func openUseAndCloseStore(t *testing.T, p storage.Params, row string) weak.Pointer[storage.DB] {
+func openUseAndCloseStore(t *testing.T, p moduledb.Params, row string) weak.Pointer[moduledb.DB] {
 	t.Helper()
 	ctx, ran := t.Context(), make(chan struct{}, 1)
 	s := storagetest.NewStore(t, p)
@@ -64,7 +64,7 @@ func descriptors(t *testing.T) int {
 
 // rerun opens and closes the store of one module again and again, while another module writes and the metrics are scraped.
 // closed is called after each run.
-func rerun(t *testing.T, p storage.Params, closed func()) {
+func rerun(t *testing.T, p moduledb.Params, closed func()) {
 	t.Helper()
 	runs := 4
 	if testenv.Proving() {
@@ -94,7 +94,7 @@ func rerun(t *testing.T, p storage.Params, closed func()) {
 			}
 		}
 	})
-	var stores []weak.Pointer[storage.DB]
+	var stores []weak.Pointer[moduledb.DB]
 	for i := range runs {
 		require.NoError(t, storagetest.NewStore(t, p).Close(t.Context()), "a store that is never opened")
 		stores = append(stores, openUseAndCloseStore(t, p, strconv.Itoa(i)))
@@ -159,7 +159,7 @@ func TestLateCloseLeavesTheMetricsOfTheNextRun(t *testing.T) {
 }
 
 func TestCloseDuringChecks(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		s := storagetest.OpenStore(t, p)
 		var checks, begun sync.WaitGroup
 		for range 4 {
@@ -198,13 +198,13 @@ func TestCloseDuringABackup(t *testing.T) {
 		}
 	})
 	_, err := backup.Take(t.Context(), backup.Params{
-		Stores: []*storage.DB{order.DB, user.DB}, To: to, Progress: func(string, int64, int64) { closeUser() },
+		Stores: []*moduledb.DB{order.DB, user.DB}, To: to, Progress: func(string, int64, int64) { closeUser() },
 	})
 	require.Equal(t, status.Unavailable, status.CodeOf(err), err)
 	require.NoDirExists(t, to)
 	require.NoError(t, <-closed)
 	require.NoFileExists(t, filepath.Join(p.Dir, "user.db-wal"))
 
-	_, err = backup.Take(t.Context(), backup.Params{Stores: []*storage.DB{order.DB, storagetest.OpenStore(t, p).DB}, To: to})
+	_, err = backup.Take(t.Context(), backup.Params{Stores: []*moduledb.DB{order.DB, storagetest.OpenStore(t, p).DB}, To: to})
 	require.NoError(t, err)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"modernc.org/sqlite"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
 )
@@ -55,7 +56,7 @@ func init() {
 }
 
 func TestReadPassesDatabaseSQLOnce(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		h := storagetest.OpenSQLFixture(t, p)
 		ctx := t.Context()
 		require.NoError(t, storagetest.AddNote(ctx, h.SQL, "a"))

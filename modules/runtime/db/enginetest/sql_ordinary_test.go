@@ -21,6 +21,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
 )
@@ -28,7 +29,7 @@ import (
 // TestOrdinarySQL checks patterns that are right on a plain driver, on each engine. The cases share a store.
 func TestOrdinarySQL(t *testing.T) {
 	t.Parallel()
-	runCases := func(t *testing.T, p storage.Params, _ *sql.DB) {
+	runCases := func(t *testing.T, p moduledb.Params, _ *sql.DB) {
 		h := storagetest.OpenSQLFixture(t, p)
 		for name, test := range map[string]func(*testing.T, storagetest.SQLFixture){
 			"true counts": sqlTrueCounts, "import": sqlImport, "exactly one row": sqlExecOne, "own errors": sqlOwnErrors,
@@ -218,7 +219,7 @@ func sqlNestedLevels(t *testing.T, h storagetest.SQLFixture) {
 
 // In a test, a function runs twice, and its rows get the IDs of a single run.
 func TestTransactRunsTwice(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		p.Testing = true
 		p.Migrations.(fstest.MapFS)["00002_ids.sql"] = storagetest.Migration(`CREATE TABLE ids (id integer PRIMARY KEY AUTOINCREMENT);`)
 		p.Migrations.(fstest.MapFS)["postgres/00002_ids.sql"] = storagetest.Migration(`CREATE TABLE ids (id bigserial PRIMARY KEY);`)

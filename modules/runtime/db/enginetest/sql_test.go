@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqldriver"
 	"holon/modules/runtime/db/storagetest"
@@ -21,7 +22,7 @@ import (
 
 // TestSQL runs its cases one after the other on one store, and each leaves it empty. Write functions run twice in the file.
 func TestSQL(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		if p.Twice = true; p.Server != nil {
 			p.Server.Database = p.Server.Database.WithConnections(4) // the least that a node takes by itself
 		}
@@ -212,7 +213,7 @@ func sqlMisuse(t *testing.T, h storagetest.SQLFixture) {
 			p.Module = "other"
 			other := storagetest.NewStore(t, p)
 			defer other.Close(ctx)
-			return storagetest.AddNote(ctx, storage.SQL(other.DB), "a")
+			return storagetest.AddNote(ctx, moduledb.SQL(other.DB), "a")
 		},
 	} {
 		require.ErrorContains(t, storage.Transact(ctx, h.SQL, fn), want)
@@ -355,7 +356,7 @@ func sqlConflicts(t *testing.T, h storagetest.SQLFixture) {
 
 // TestSQLLimits has one write function at a time on the server too, so that a second one has to wait.
 func TestSQLLimits(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		if p.Server != nil {
 			p.Server.Writers = 1
 		}
@@ -378,10 +379,10 @@ func TestSQLLimits(t *testing.T) {
 }
 
 func TestSQLFromConstructorToRestart(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		s, ctx := storagetest.NewStore(t, p), t.Context()
-		h := storagetest.SQLFixture{Store: s, SQL: storage.SQL(s.DB)}
-		require.Same(t, h.SQL, storage.SQL(s.DB))
+		h := storagetest.SQLFixture{Store: s, SQL: moduledb.SQL(s.DB)}
+		require.Same(t, h.SQL, moduledb.SQL(s.DB))
 		require.NoError(t, h.SQL.PingContext(ctx))
 		insert, err := h.SQL.PrepareContext(ctx, `INSERT INTO notes (id, body) VALUES ($1, '')`)
 		require.NoError(t, err)
@@ -407,17 +408,17 @@ func TestSQLFromConstructorToRestart(t *testing.T) {
 		require.Equal(t, "storage_closed", status.From(rows.Err()).Name(), "a result that was cut short says so")
 		require.Error(t, h.SQL.PingContext(ctx))
 
-		require.Equal(t, []string{"kept"}, storagetest.SQLFixture{SQL: storage.SQL(storagetest.OpenStore(t, p).DB)}.Take(t), "a handle that is made after Open")
+		require.Equal(t, []string{"kept"}, storagetest.SQLFixture{SQL: moduledb.SQL(storagetest.OpenStore(t, p).DB)}.Take(t), "a handle that is made after Open")
 	})
 }
 
 func TestUniqueKey(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		p.Migrations = fstest.MapFS{"00001_people.sql": storagetest.Migration(`
 			CREATE TABLE People (id integer PRIMARY KEY, Email text UNIQUE, a text, "order" text, name text, CONSTRAINT pair UNIQUE (a, "order"));
 			CREATE UNIQUE INDEX people_by_name ON people (lower(name));
 			INSERT INTO people VALUES (1, 'x)=(y', 'a', 'b', 'Ada');`)}
-		db, err := storage.New(p)
+		db, err := moduledb.New(p)
 		require.NoError(t, err)
 		require.NoError(t, db.Open(t.Context()))
 		defer db.Close(t.Context())
@@ -428,7 +429,7 @@ func TestUniqueKey(t *testing.T) {
 			`2, NULL, NULL, NULL, 'ADA'`:   "people_by_name",
 			`2, 3`:                         "",
 		} {
-			_, err := storage.SQL(db).ExecContext(t.Context(), `INSERT INTO people (id, email, a, "order", name) VALUES (`+values+`)`)
+			_, err := moduledb.SQL(db).ExecContext(t.Context(), `INSERT INTO people (id, email, a, "order", name) VALUES (`+values+`)`)
 			require.Error(t, err)
 			require.Equal(t, want, storage.UniqueKey(fmt.Errorf("wrapped: %w", err)), "%v", err)
 		}
@@ -477,8 +478,8 @@ func TestSQLRowsAffectedBesideAWaitingWrite(t *testing.T) {
 }
 
 // setSQLLimits sets how long a write of the handle of db waits for its turn, and how long a transaction may be idle.
-func setSQLLimits(db *storage.DB, turn, idle time.Duration) {
-	h := storage.SQL(db).Driver().(*sqldriver.Handle)
+func setSQLLimits(db *moduledb.DB, turn, idle time.Duration) {
+	h := moduledb.SQL(db).Driver().(*sqldriver.Handle)
 	h.Timeouts.Wait = turn
 	h.Timeouts.Idle = idle
 }

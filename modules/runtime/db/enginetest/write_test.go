@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/db/write"
 	"holon/modules/storage"
@@ -17,7 +18,7 @@ import (
 )
 
 func TestReadSeesWhatWriteReturned(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		s := storagetest.OpenStore(t, p)
 		for i := range 100 {
 			id := strconv.Itoa(i)
@@ -62,7 +63,7 @@ func TestNeighboursKeepTheirOutcomes(t *testing.T) {
 }
 
 func TestFailureAloneIsUndone(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		s := storagetest.OpenStore(t, p)
 		err := s.Write(t.Context(), func(ctx context.Context, q *storagetest.Notes) error {
 			require.NoError(t, q.Insert(ctx, "a", "1"))
@@ -138,7 +139,7 @@ func TestTransactionsDoNotNest(t *testing.T) {
 }
 
 func TestContextOfAWriteFunction(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		s := storagetest.OpenStore(t, p)
 		ctx := contract.WithPrincipal(t.Context(), contract.Principal{Subject: "ann"})
 		require.NoError(t, s.Write(ctx, func(ctx context.Context, _ *storagetest.Notes) error {
@@ -151,7 +152,7 @@ func TestContextOfAWriteFunction(t *testing.T) {
 }
 
 func TestReadersCannotWrite(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		s := storagetest.OpenStore(t, p)
 		err := s.Read(t.Context(), func(ctx context.Context, q *storagetest.Notes) error { return q.Insert(ctx, "a", "1") })
 		require.Regexp(t, "read-?only", err)
@@ -159,7 +160,7 @@ func TestReadersCannotWrite(t *testing.T) {
 }
 
 func TestForeignKeysHold(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		s := storagetest.OpenStore(t, p)
 		err := s.Write(t.Context(), func(ctx context.Context, q *storagetest.Notes) error {
 			_, err := q.InsertTag.ExecContext(ctx, "nobody", "tag")
@@ -171,9 +172,9 @@ func TestForeignKeysHold(t *testing.T) {
 }
 
 func TestBoundAfterOpen(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		s := storagetest.OpenStore(t, p)
-		late := storage.Bind(s.DB, storagetest.PrepareNotes)
+		late := moduledb.Bind(s.DB, storagetest.PrepareNotes)
 		nothing := func(context.Context, *storagetest.Notes) error { return nil }
 		require.ErrorContains(t, late.Write(t.Context(), nothing), "bound after Open")
 		require.ErrorContains(t, late.Read(t.Context(), nothing), "bound after Open")

@@ -6,9 +6,9 @@ package ownschema
 import (
 	"github.com/jackc/pgx/v5"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/owntables"
 	"holon/modules/runtime/db/pg/pgdriver"
-	"holon/modules/storage"
 )
 
 // Qualify puts a schema before the names in braces.
@@ -19,7 +19,7 @@ func Qualify(schema, statement string) string {
 // Qualifier returns a function that removes the braces from a statement, and marks it as holon's own. A request's time line then folds it,
 // and on PostgreSQL the role and the search path of its transaction do not affect it. If the module has adopted tables, the function also
 // puts the module's own schema before the names in braces.
-func Qualifier(db *storage.DB) func(statement string) string {
+func Qualifier(db *moduledb.DB) func(statement string) string {
 	var prefix string
 	if db.Shared() && db.AdoptedSchema() != "" {
 		prefix = prefixOf(db.Stats().Server.Schema)

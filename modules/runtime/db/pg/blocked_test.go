@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -39,7 +39,7 @@ func requireEventually(t *testing.T, what string, holds func() bool) {
 }
 
 // withoutTransaction returns the parameters of a release whose second migration runs without a transaction.
-func withoutTransaction(t *testing.T, p storage.Params, statements string) storage.Params {
+func withoutTransaction(t *testing.T, p moduledb.Params, statements string) moduledb.Params {
 	t.Helper()
 	p = serverRelease(t, p, "0.2.0")
 	p.Migrations.(fstest.MapFS)["00002_a.sql"] = &fstest.MapFile{Data: []byte("-- +goose NO TRANSACTION\n-- +goose Up\n" + statements)}
@@ -50,12 +50,12 @@ func TestMigrationBehindALongReader(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	const colour = "ALTER TABLE notes ADD COLUMN colour text;\n"
-	for name, next := range map[string]func(*testing.T, storage.Params) storage.Params{
-		"transaction": func(t *testing.T, p storage.Params) storage.Params {
+	for name, next := range map[string]func(*testing.T, moduledb.Params) moduledb.Params{
+		"transaction": func(t *testing.T, p moduledb.Params) moduledb.Params {
 			t.Helper()
 			return serverRelease(t, p, "0.2.0", colour)
 		},
-		"none": func(t *testing.T, p storage.Params) storage.Params {
+		"none": func(t *testing.T, p moduledb.Params) moduledb.Params {
 			t.Helper()
 			return withoutTransaction(t, p, colour+"CREATE INDEX CONCURRENTLY by_colour ON notes (colour);")
 		},

@@ -43,7 +43,7 @@ type committer struct {
 func (c *committer) finishTransaction(ctx context.Context, session *pgdriver.Session, r *write.Request, writeErr error) error {
 	callerCtx := ctx
 	ctx = context.WithoutCancel(ctx)
-	if r.UsesBoundQueries() { // storage.Queries.Write runs to its end
+	if r.UsesBoundQueries() { // moduledb.Queries.Write runs to its end
 		callerCtx = ctx
 	}
 	if session.HasSentCommit() {

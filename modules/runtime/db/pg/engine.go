@@ -28,7 +28,7 @@ import (
 	"holon/transport/status"
 )
 
-// Options holds the settings that only this engine has. storage.Server describes them, and storage.Params.Adopt the adopted schema.
+// Options holds the settings that only this engine has. moduledb.Server describes them, and moduledb.Params.Adopt the adopted schema.
 type Options struct {
 	Writers                          int
 	Prefix, Program, AdoptedSchema   string
@@ -47,7 +47,7 @@ type Options struct {
 // A module's transactions are SERIALIZABLE unless it requests another level, because code that was tested on SQLite relies on a single
 // order of all writes. At a weaker level, a customer could place an order while another transaction deletes that customer. The cost is
 // that a write function may run more than once. holon's bookkeeping ignores the module's level: write.MarkFreeing and the reads of
-// storage.BindReadCommitted use READ COMMITTED, and the rest is SERIALIZABLE.
+// moduledb.BindReadCommitted use READ COMMITTED, and the rest is SERIALIZABLE.
 //
 // Even a read of one statement is a READ ONLY transaction at the module's level. Otherwise the read could see a state that no order of the
 // writes explains, and a SELECT could write. BEGIN and COMMIT travel in the statement's round trip, and cost about a tenth of the reads
@@ -143,7 +143,7 @@ func (e *Engine) Disconnect() {
 	_ = e.pools.close() // they have only read
 }
 
-// Admit makes the final decision on a schema of a different application, as storage.DB.Admit describes.
+// Admit makes the final decision on a schema of a different application, as moduledb.DB.Admit describes.
 func (e *Engine) Admit(ctx context.Context, usedByCluster bool) error {
 	switch {
 	case e.setup.pendingAdmission == nil:
@@ -185,7 +185,7 @@ func (e *Engine) Start(ctx context.Context, bindings []engine.QueryBinder) error
 		}
 		return e.setup.warnIfFsyncOff(ctx, e.pools.internal)
 	})
-	if err == nil && e.setup.pendingAdmission == nil { // the next start would treat a saved ID as proof that storage.DB.Admit has accepted the schema
+	if err == nil && e.setup.pendingAdmission == nil { // the next start would treat a saved ID as proof that moduledb.DB.Admit has accepted the schema
 		err = e.setup.store.UpdateStoreIDFile()
 	}
 	e.serving.Store(err == nil)
@@ -393,7 +393,7 @@ func (e *Engine) explainStartError(err error) error {
 	return err
 }
 
-// errNoLocalDisk is the error of storage.DB.Free on PostgreSQL.
+// errNoLocalDisk is the error of moduledb.DB.Free on PostgreSQL.
 var errNoLocalDisk = errors.New("the data is on a database server, whose free disk space is unknown")
 
 func (e *Engine) InternalQuerier() sqlrows.Querier { return e.pools.internal }

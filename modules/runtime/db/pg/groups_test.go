@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/postgres"
@@ -24,7 +25,7 @@ import (
 )
 
 // sharingParams returns the parameters of a store that shares commits.
-func sharingParams(t *testing.T, address string) storage.Params {
+func sharingParams(t *testing.T, address string) moduledb.Params {
 	t.Helper()
 	p := storagetest.PostgresParams(t, address)
 	p.SharedCommits = true
@@ -202,7 +203,7 @@ func TestCommitStatements(t *testing.T) {
 		all.Go(func() {
 			err := s.Write(t.Context(), func(ctx context.Context, q *storagetest.Notes) error {
 				err := s.ExecOne(ctx, "UPDATE notes SET body = $1 WHERE id = 'last'", id)
-				return errors.Join(err, storage.WithCommit(ctx, pgdriver.CommitStatement{
+				return errors.Join(err, moduledb.WithCommit(ctx, pgdriver.CommitStatement{
 					SQL: "INSERT INTO notes SELECT $1, body FROM notes WHERE id = 'last' RETURNING id", Args: []any{id},
 					Row: func(func(...any) error) error {
 						if i == 0 {

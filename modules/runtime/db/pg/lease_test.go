@@ -8,10 +8,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -57,7 +57,7 @@ func TestNodeWhoseWritesAllWait(t *testing.T) {
 	address := postgrestest.Database(t)
 	p := storagetest.NodeAt(t, address)
 	admin := p
-	p.Server = &storage.Server{Database: p.Server.Database.WithConnections(2)}
+	p.Server = &moduledb.Server{Database: p.Server.Database.WithConnections(2)}
 	s := storagetest.OpenStore(t, p)
 	end := holdTransaction(t, address, "LOCK TABLE notes IN SHARE MODE")
 	var writes sync.WaitGroup

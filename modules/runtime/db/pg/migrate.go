@@ -197,7 +197,7 @@ func (m *migrator) migrateExcludingOlderReleases(ctx context.Context, h migrate.
 // lockOutOlderNodes saves a requirement that older releases do not meet, and returns nil once none of their nodes can write. The
 // arguments are those of SetRequiredMigration. After an error, the caller must undo the requirement.
 //
-// It returns an *olderNodesError as long as other nodes use the schema. With storage.Server.StopsOlderNodes it waits instead until those
+// It returns an *olderNodesError as long as other nodes use the schema. With moduledb.Server.StopsOlderNodes it waits instead until those
 // nodes have noticed the requirement, or their leases have ended.
 func (m *migrator) lockOutOlderNodes(ctx context.Context, part string, version int64) error {
 	if !m.schema.stopsOlderNodes { // check before the requirement is set too, or it would lock out the nodes that this one waits for

@@ -5,14 +5,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 )
 
 func TestReservedSchemaName(t *testing.T) {
 	t.Parallel()
-	_, err := storage.Server{}.Schema("pg_tools")
+	_, err := moduledb.Server{}.Schema("pg_tools")
 	require.ErrorContains(t, err, "PostgreSQL reserves")
-	name, err := storage.Server{Prefix: "shop_"}.Schema("pg_tools")
+	name, err := moduledb.Server{Prefix: "shop_"}.Schema("pg_tools")
 	require.NoError(t, err)
 	require.Equal(t, "shop_pg_tools", name)
 }

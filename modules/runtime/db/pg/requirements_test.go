@@ -12,12 +12,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/deploy/migrate"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -25,7 +25,7 @@ import (
 const breaking = "-- +holon breaks older releases\n"
 
 // serverRelease is like release, for a separate node on PostgreSQL.
-func serverRelease(t *testing.T, p storage.Params, version string, more ...string) storage.Params {
+func serverRelease(t *testing.T, p moduledb.Params, version string, more ...string) moduledb.Params {
 	t.Helper()
 	p = storagetest.ReleaseParams(p, version, more...)
 	p.Migrations.(fstest.MapFS)["00001_notes.sql"] = storagetest.Schema["postgres/00001_notes.sql"]
@@ -34,7 +34,7 @@ func serverRelease(t *testing.T, p storage.Params, version string, more ...strin
 }
 
 // queryValue runs a statement with one value as its result in the module's schema.
-func queryValue(t *testing.T, p storage.Params, statement string) (value string) {
+func queryValue(t *testing.T, p moduledb.Params, statement string) (value string) {
 	t.Helper()
 	db := p.Server.Database.Open(postgres.SessionOptions{Schema: p.Module, Name: "test", Loose: true}, 1)
 	defer func() { require.NoError(t, db.Close()) }()
@@ -106,7 +106,7 @@ func TestBreakingMigrationThatFailsOnAServer(t *testing.T) {
 // TestMigrationThatTheServerLacks checks that such a migration is logged, and runs once it is added to the postgres folder, even after
 // later ones.
 func TestMigrationThatTheServerLacks(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		t.Helper()
 		files := maps.Clone(storagetest.Schema)
 		files["00002_colour.sql"] = storagetest.Migration("ALTER TABLE notes ADD COLUMN colour text")

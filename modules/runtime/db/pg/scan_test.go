@@ -12,10 +12,10 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -24,10 +24,10 @@ func TestScanFillsWhatPgxFills(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
-	store, err := storage.New(storagetest.PostgresParams(t, address))
+	store, err := moduledb.New(storagetest.PostgresParams(t, address))
 	require.NoError(t, err)
-	handle := storage.SQL(store)
-	bound := storage.Bind(store, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
+	handle := moduledb.SQL(store)
+	bound := moduledb.Bind(store, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 	require.NoError(t, store.Open(t.Context()))
 	defer func() { require.NoError(t, store.Close(t.Context())) }()
 	plain, err := sql.Open("pgx", address)

@@ -27,7 +27,7 @@ type moduleSchema struct {
 	// adopted is the schema of the tables that the module has adopted, or "".
 	adopted    string
 	migrations *migrate.Set
-	// stopsOlderNodes is storage.Server.StopsOlderNodes.
+	// stopsOlderNodes is moduledb.Server.StopsOlderNodes.
 	stopsOlderNodes bool
 }
 

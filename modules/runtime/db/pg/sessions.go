@@ -102,7 +102,7 @@ var conflictBackoff = wake.Backoff{Min: time.Millisecond, Max: 250 * time.Millis
 // conflictRetrier runs a read or a write again when PostgreSQL has aborted it because of a conflict with another transaction.
 type conflictRetrier struct {
 	metric prometheus.Counter
-	// retries counts the retried transactions for storage.DB.Stats, which cannot read the Prometheus counter.
+	// retries counts the retried transactions for moduledb.DB.Stats, which cannot read the Prometheus counter.
 	retries atomic.Int64
 	// turns has an element while a single statement is retried, at the hash of its SQL.
 	turns [64]chan struct{}
@@ -186,7 +186,7 @@ func (n dollarParamsConn) QueryRowContext(ctx context.Context, query string, arg
 	return n.DBTX.QueryRowContext(ctx, toDollarParameters(query, len(args) > 0), args...)
 }
 
-// combiningConn is the connection for the reads of storage.BindReadCommitted.
+// combiningConn is the connection for the reads of moduledb.BindReadCommitted.
 type combiningConn struct {
 	dollarParamsConn
 	periodic.Combiner

@@ -54,7 +54,7 @@ type schemaSetup struct {
 	joining bool
 	// isCopy is set if the schema is opened to be filled by `holon db copy`.
 	isCopy bool
-	// pendingAdmission is set while a schema of a different application is accepted only provisionally. If storage.DB.Admit later rejects
+	// pendingAdmission is set while a schema of a different application is accepted only provisionally. If moduledb.DB.Admit later rejects
 	// the schema, it returns this error. Otherwise it clears the field.
 	pendingAdmission *OtherProgramError
 }
@@ -63,7 +63,7 @@ type schemaSetup struct {
 // missing.
 //
 // It also registers this application as a user of the schema. If checkSchemaOwnedByProgram rejects this application while the node is
-// joining a cluster, loadIdentity sets pendingAdmission instead, and storage.DB.Admit decides later.
+// joining a cluster, loadIdentity sets pendingAdmission instead, and moduledb.DB.Admit decides later.
 func (s *schemaSetup) loadIdentity(ctx context.Context, db *sql.DB, record *store.Record) error {
 	var info schemaInfo
 	err := retryOnCreateRace(ctx, func() (err error) { // nodes that start at once try to create the same tables
@@ -252,7 +252,7 @@ func (s *schemaSetup) createMissingMetadata(ctx context.Context, tx *sql.Tx, inf
 }
 
 // checkSchemaOwnedByProgram returns an *OtherProgramError if only other applications are registered as users of the schema. It accepts
-// any schema if storage.Params.NewStore is set, or if this data dir has used the schema before. In the second case record is the content of
+// any schema if moduledb.Params.NewStore is set, or if this data dir has used the schema before. In the second case record is the content of
 // the file <module>.store; otherwise it is nil.
 func (s *schemaSetup) checkSchemaOwnedByProgram(info schemaInfo, record *store.Record) error {
 	switch {
@@ -278,7 +278,7 @@ func (s *schemaSetup) registerProgramAsFirstUser(ctx context.Context, tx *sql.Tx
 }
 
 // registerProgramAsAdditionalUser registers this application as a further user of a schema that other applications use. With
-// storage.Params.NewStore it removes the other applications from the list.
+// moduledb.Params.NewStore it removes the other applications from the list.
 func (s *schemaSetup) registerProgramAsAdditionalUser(ctx context.Context, db *sql.DB, programs []string) error {
 	others := slices.DeleteFunc(slices.Clone(programs), func(p string) bool { return p == s.program })
 	switch {
@@ -361,7 +361,7 @@ func (e *InFileError) Error() string {
 	return fmt.Sprintf("the data of module %s is in the file %s, and not in the database at %s", e.Module, e.Path, e.Where)
 }
 
-// OtherProgramError reports that a different application has created the module's schema. If storage.Params.NewStore is set, Open takes the
+// OtherProgramError reports that a different application has created the module's schema. If moduledb.Params.NewStore is set, Open takes the
 // schema over instead of returning this error.
 type OtherProgramError struct {
 	Module, Where, Schema string

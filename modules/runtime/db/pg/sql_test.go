@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
@@ -31,10 +32,10 @@ type postgresFixture struct {
 	plain  *sql.DB
 }
 
-func openPostgresFixture(t *testing.T, p storage.Params, plain *sql.DB, level sql.IsolationLevel) postgresFixture {
+func openPostgresFixture(t *testing.T, p moduledb.Params, plain *sql.DB, level sql.IsolationLevel) postgresFixture {
 	t.Helper()
 	s := storagetest.NewStore(t, p)
-	h := postgresFixture{storagetest.SQLFixture{Store: s, SQL: storage.SQL(s.DB)}, eventlog.New(s.DB).Ports(), plain}
+	h := postgresFixture{storagetest.SQLFixture{Store: s, SQL: moduledb.SQL(s.DB)}, eventlog.New(s.DB).Ports(), plain}
 	require.NoError(t, errors.Join(s.SetIsolation(level), s.Open(t.Context())))
 	t.Cleanup(func() { require.NoError(t, s.Close(context.WithoutCancel(t.Context()))) })
 	return h
@@ -43,7 +44,7 @@ func openPostgresFixture(t *testing.T, p storage.Params, plain *sql.DB, level sq
 // TestUsualPostgres checks features of PostgreSQL that applications rely on. The cases share a store.
 func TestUsualPostgres(t *testing.T) {
 	t.Parallel()
-	storagetest.DirectAndBehindPooler(t, func(t *testing.T, p storage.Params, plain *sql.DB) {
+	storagetest.DirectAndBehindPooler(t, func(t *testing.T, p moduledb.Params, plain *sql.DB) {
 		h := openPostgresFixture(t, p, plain, sql.LevelDefault)
 		for name, test := range map[string]func(*testing.T, postgresFixture){
 			"locks": postgresLocks, "queue": postgresQueue, "own transactions": postgresOwnTransactions, "hidden session state": postgresHiddenSessionState,
@@ -361,7 +362,7 @@ func postgresHandlers(t *testing.T, h postgresFixture) {
 // At each default level, all of a module's work gets that level, and an event that arrives many times at once takes effect once.
 func TestDefaultIsolation(t *testing.T) {
 	t.Parallel()
-	storagetest.DirectAndBehindPooler(t, func(t *testing.T, p storage.Params, plain *sql.DB) {
+	storagetest.DirectAndBehindPooler(t, func(t *testing.T, p moduledb.Params, plain *sql.DB) {
 		const show = `SELECT current_setting('transaction_isolation')`
 		for level, want := range map[sql.IsolationLevel]string{
 			sql.LevelDefault: "serializable", sql.LevelSnapshot: "repeatable read", sql.LevelReadCommitted: "read committed",
@@ -472,8 +473,8 @@ func TestSchemaHidesNoTables(t *testing.T) {
 	require.NoError(t, err)
 	defer plain.Close()
 	storagetest.MustExec(t, t.Context(), plain, `CREATE TABLE events AS SELECT 'mine' AS whose; CREATE SCHEMA sales`)
-	open := func() (*storage.DB, error) {
-		db, err := storage.New(p)
+	open := func() (*moduledb.DB, error) {
+		db, err := moduledb.New(p)
 		require.NoError(t, err)
 		eventlog.New(db)
 		t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
@@ -489,7 +490,7 @@ func TestSchemaHidesNoTables(t *testing.T) {
 	p.Adopt = "sales"
 	db, err := open()
 	require.NoError(t, err)
-	require.Equal(t, "mine", storagetest.ValueOf(t, t.Context(), storage.SQL(db), `SELECT whose FROM events`))
+	require.Equal(t, "mine", storagetest.ValueOf(t, t.Context(), moduledb.SQL(db), `SELECT whose FROM events`))
 }
 
 func TestConnJoinsATransaction(t *testing.T) {
@@ -542,7 +543,7 @@ func TestManyConns(t *testing.T) {
 // A transaction pauses in a result that no buffer of the network holds, for longer than a statement may take.
 func TestSlowReaderInATransaction(t *testing.T) {
 	t.Parallel()
-	storagetest.DirectAndBehindPooler(t, func(t *testing.T, p storage.Params, plain *sql.DB) {
+	storagetest.DirectAndBehindPooler(t, func(t *testing.T, p moduledb.Params, plain *sql.DB) {
 		p.Server.Database = p.Server.Database.WithStatementTimeout(6 * time.Second)
 		h := storagetest.OpenSQLFixture(t, p)
 		require.NoError(t, h.Transact(t, func(ctx context.Context) error {

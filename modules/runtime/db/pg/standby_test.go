@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
@@ -61,7 +62,7 @@ func TestStandbyThatIsAway(t *testing.T) {
 	}
 	requireDone := func(want bool, s storagetest.Store, id string) {
 		t.Helper()
-		_, err := storage.SQL(s.DB).ExecContext(t.Context(), insert+" ON CONFLICT DO NOTHING", id)
+		_, err := moduledb.SQL(s.DB).ExecContext(t.Context(), insert+" ON CONFLICT DO NOTHING", id)
 		require.Equal(t, want, err == nil, "a single statement that inserts nothing: %v", err)
 		for name, repeat := range repeats {
 			err := s.Write(t.Context(), func(ctx context.Context, q *storagetest.Notes) error { return repeat(ctx, q, id) })
@@ -90,7 +91,7 @@ func TestStandbyThatIsAway(t *testing.T) {
 	require.NoError(t, pair.Standby.Kill())
 	pair.CancelWaits(t)
 	requireUnknown(first.Write(t.Context(), func(ctx context.Context, _ *storagetest.Notes) error {
-		return storage.WithCommit(ctx, pgdriver.CommitStatement{SQL: insert, Args: []any{"lost"}, Proof: insert, Proven: []any{"lost"}})
+		return moduledb.WithCommit(ctx, pgdriver.CommitStatement{SQL: insert, Args: []any{"lost"}, Proof: insert, Proven: []any{"lost"}})
 	}))
 	require.NoError(t, pair.Primary.Kill())
 	require.NoError(t, pair.Primary.Run())
@@ -98,7 +99,7 @@ func TestStandbyThatIsAway(t *testing.T) {
 	second := storagetest.OpenStore(t, p)
 	require.Contains(t, second.All(t, t.Context()), "lost", "reads go on without the standby")
 	requireDone(false, first, "lost")
-	requireUnknown(storagetest.AddNote(t.Context(), storage.SQL(second.DB), "lost too"))
+	requireUnknown(storagetest.AddNote(t.Context(), moduledb.SQL(second.DB), "lost too"))
 	requireDone(false, second, "lost")
 
 	pair.FailOver(t)

@@ -12,11 +12,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -33,14 +33,14 @@ func newRole(t *testing.T, address string) (role, its string) {
 	return role, u.String()
 }
 
-func logOf(p *storage.Params) *storagetest.LogBuffer {
+func logOf(p *moduledb.Params) *storagetest.LogBuffer {
 	l := &storagetest.LogBuffer{}
 	p.Log = slog.New(slog.NewTextHandler(l, nil))
 	return l
 }
 
 // openInBackground opens a store in the background, and closes it at the end of the test.
-func openInBackground(t *testing.T, p storage.Params) (storagetest.Store, <-chan error) {
+func openInBackground(t *testing.T, p moduledb.Params) (storagetest.Store, <-chan error) {
 	t.Helper()
 	s, opened := storagetest.NewStore(t, p), make(chan error, 1)
 	go func() { opened <- s.Open(t.Context()) }()
@@ -81,7 +81,7 @@ func TestNodesMakeTheirSchema(t *testing.T) {
 	p.Module = "public"
 	require.Error(t, storagetest.NewStore(t, p).Open(t.Context()))
 	p.Module, p.Server.Prefix = strings.Repeat("a", 60), "shop_"
-	_, err := storage.New(p)
+	_, err := moduledb.New(p)
 	require.ErrorContains(t, err, "65 bytes")
 }
 
@@ -124,7 +124,7 @@ func TestRoleWithFewRights(t *testing.T) {
 	owner, owners := newRole(t, address)
 	storagetest.AsAdmin(t, address, strings.Replace(none.Grant, role, owner, 1), "SELECT 1")
 	storagetest.OpenAndClose(t, storagetest.NodeAt(t, owners))
-	grant := func(p storage.Params) string {
+	grant := func(p moduledb.Params) string {
 		t.Helper()
 		var denied *pg.GrantError
 		require.ErrorAs(t, storagetest.NewStore(t, p).Open(t.Context()), &denied)
@@ -163,7 +163,7 @@ func TestSchemaOfAnotherProgram(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
-	of := func(program string) storage.Params {
+	of := func(program string) moduledb.Params {
 		p := storagetest.NodeAt(t, address)
 		p.Server.Program = program
 		return p

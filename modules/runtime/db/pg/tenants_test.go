@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/postgres"
@@ -54,7 +55,7 @@ const (
 
 var errNoTenant = status.New(status.Internal, "no_tenant", "")
 
-func tenantParams(t testing.TB, address, schema string) storage.Params {
+func tenantParams(t testing.TB, address, schema string) moduledb.Params {
 	t.Helper()
 	p := storagetest.PostgresParams(t, address)
 	p.Migrations = fstest.MapFS{"1_schema.sql": storagetest.Migration(schema)}
@@ -64,15 +65,15 @@ func tenantParams(t testing.TB, address, schema string) storage.Params {
 
 type tenantStore struct {
 	sql     *sql.DB
-	queries *storage.Queries[sqlconn.DBTX]
+	queries *moduledb.Queries[sqlconn.DBTX]
 }
 
-func openTenantStore(t testing.TB, p storage.Params) (tenantStore, error) {
+func openTenantStore(t testing.TB, p moduledb.Params) (tenantStore, error) {
 	t.Helper()
-	db, err := storage.New(p)
+	db, err := moduledb.New(p)
 	require.NoError(t, err)
-	s := tenantStore{sql: storage.SQL(db)}
-	s.queries = storage.Bind(db, func(ctx context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) {
+	s := tenantStore{sql: moduledb.SQL(db)}
+	s.queries = moduledb.Bind(db, func(ctx context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) {
 		_, err := c.PrepareContext(ctx, selectTenants) //nolint:sqlclosecheck // db closes it
 		return c, err
 	})
@@ -126,7 +127,7 @@ func (s tenantStore) readers() map[string]func(ctx context.Context, query string
 			var value sql.NullString
 			err := s.queries.Write(storagetest.Tenant.All(ctx), func(inTx context.Context, _ sqlconn.DBTX) error {
 				scan := func(scan func(...any) error) error { return scan(&value) }
-				return storage.WithCommit(contract.WithEncodedValues(inTx, contract.EncodedValuesOf(ctx)), pgdriver.CommitStatement{SQL: query, Row: scan})
+				return moduledb.WithCommit(contract.WithEncodedValues(inTx, contract.EncodedValuesOf(ctx)), pgdriver.CommitStatement{SQL: query, Row: scan})
 			})
 			return value.String, err
 		},
@@ -390,7 +391,7 @@ func BenchmarkTenantRead(b *testing.B) {
 		tenants[i] = storagetest.As(b, strconv.Itoa(i))
 	}
 	for _, route := range []string{"direct", "pooler"} {
-		open := func(p storage.Params) *sql.DB {
+		open := func(p moduledb.Params) *sql.DB {
 			s, err := openTenantStore(b, p)
 			require.NoError(b, err)
 			return s.sql

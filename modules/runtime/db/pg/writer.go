@@ -297,7 +297,7 @@ func (w *writer) runWriteFunction(ctx context.Context, r *write.Request, slot *w
 }
 
 // needsConnectionFirst reports whether a write must get its connection before its function begins. A function whose statements are not
-// delayed needs one anyway. That of storage.Queries.Write cannot be cancelled, so it must not wait for one once it has begun.
+// delayed needs one anyway. That of moduledb.Queries.Write cannot be cancelled, so it must not wait for one once it has begun.
 func needsConnectionFirst(r *write.Request, mayShareCommit bool) bool {
 	if !r.MayDelay {
 		return true

@@ -5,7 +5,7 @@
 //
 // # Structure
 //
-// Storage has three drivers, which are layers. Package sqldriver, on top, routes the statements of storage.SQL to a module's readers
+// Storage has three drivers, which are layers. Package sqldriver, on top, routes the statements of moduledb.SQL to a module's readers
 // or writer. Those use package pgdriver on PostgreSQL. On SQLite they use SQLite's own driver, which this package wraps if a migration
 // has the directive.
 //   - [RewriteForSQLite] rewrites the migration files before goose reads them (migrations.go), and [AdaptColumnsToSQLite] rewrites their column declarations

@@ -66,7 +66,7 @@ type SessionOptions struct {
 	// Shared makes the sessions use the connection pool of the whole node. A session then borrows a connection for each transaction,
 	// instead of keeping its own. A Config and its copies use the same pool.
 	//
-	// This option is unrelated to storage.DB.Shared.
+	// This option is unrelated to moduledb.DB.Shared.
 	Shared bool
 	// OnlySchema limits the search path to Schema, which also hides extensions.
 	OnlySchema bool

@@ -11,7 +11,7 @@ import (
 	"github.com/pressly/goose/v3/database"
 )
 
-// DBTX is a pool, a connection or a transaction. It has the same methods as DBTX, which the internal packages cannot import.
+// DBTX is a pool, a connection or a transaction.
 type DBTX interface {
 	ExecContext(context.Context, string, ...any) (sql.Result, error)
 	PrepareContext(context.Context, string) (*sql.Stmt, error)

@@ -16,7 +16,7 @@ type sessionHolder interface {
 	withSession(work func(*pgdriver.Session) error) error
 }
 
-// PostgresConn is the connection of a write function. It shares its session with the queries of storage.Bind, and uses their sql.Conn only
+// PostgresConn is the connection of a write function. It shares its session with the queries of moduledb.Bind, and uses their sql.Conn only
 // as the session's lock.
 type PostgresConn struct{ Conn *sql.Conn }
 

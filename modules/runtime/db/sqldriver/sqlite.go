@@ -10,7 +10,7 @@ import (
 	"holon/modules/runtime/db/sqlite/sqliteconn"
 )
 
-// SQLiteWriteConn is the connection of SQLite's writer. It shares that connection with the queries of storage.Bind, and uses their
+// SQLiteWriteConn is the connection of SQLite's writer. It shares that connection with the queries of moduledb.Bind, and uses their
 // sql.Conn only as the connection's lock.
 type SQLiteWriteConn struct {
 	shared    *sql.Conn

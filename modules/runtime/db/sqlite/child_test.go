@@ -13,8 +13,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 	"holon/transport/status"
 )
 
@@ -23,11 +23,11 @@ import (
 func runChild(part string, args []string) int {
 	p := storagetest.Params(args[0])
 	p.Node = "child-node"
-	db, err := storage.New(p)
+	db, err := moduledb.New(p)
 	if err != nil {
 		panic(err)
 	}
-	s := storagetest.Store{DB: db, Queries: storage.Bind(db, storagetest.PrepareNotes)}
+	s := storagetest.Store{DB: db, Queries: moduledb.Bind(db, storagetest.PrepareNotes)}
 	if err := s.Open(context.Background()); err != nil {
 		panic(err)
 	}

@@ -11,13 +11,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 // filledStore returns the parameters and the file of a closed store with some hundred pages.
-func filledStore(t *testing.T) (storage.Params, string) {
+func filledStore(t *testing.T) (moduledb.Params, string) {
 	t.Helper()
 	p := storagetest.Params(t.TempDir())
 	s := storagetest.NewStore(t, p)

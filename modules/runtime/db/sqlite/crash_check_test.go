@@ -12,10 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -23,7 +23,7 @@ const pageSize = 4096
 
 // crashedStore returns the parameters of a store whose process ended without closing it: 300 rows in the file and one
 // more in the journal.
-func crashedStore(t *testing.T) (storage.Params, string) {
+func crashedStore(t *testing.T) (moduledb.Params, string) {
 	t.Helper()
 	p, path := filledStore(t)
 	s := storagetest.OpenStore(t, p)
@@ -36,7 +36,7 @@ func crashedStore(t *testing.T) (storage.Params, string) {
 }
 
 // rootPage returns the number of the first page of a table or index.
-func rootPage(t *testing.T, p storage.Params, name string) (page int) {
+func rootPage(t *testing.T, p moduledb.Params, name string) (page int) {
 	t.Helper()
 	s := storagetest.NewStore(t, p)
 	require.NoError(t, s.Open(t.Context()))

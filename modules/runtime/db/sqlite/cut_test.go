@@ -12,11 +12,11 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -32,11 +32,11 @@ func openTwoStores(t *testing.T) (a, b storagetest.Store) {
 
 func cut(t *testing.T, ctx context.Context, stores ...storagetest.Store) (*sqlite.Cut, error) {
 	t.Helper()
-	var dbs []*storage.DB
+	var dbs []*moduledb.DB
 	for _, s := range stores {
 		dbs = append(dbs, s.DB)
 	}
-	return storage.TakeCut(ctx, dbs)
+	return moduledb.TakeCut(ctx, dbs)
 }
 
 func TestCutSeesNothingLater(t *testing.T) {
@@ -159,7 +159,7 @@ func BenchmarkCommitAfterSnapshot(b *testing.B) {
 	s := storagetest.OpenStore(b, storagetest.Params(b.TempDir()))
 	var ended, beside, first time.Duration
 	for b.Loop() {
-		c, err := storage.TakeCut(b.Context(), []*storage.DB{s.DB})
+		c, err := moduledb.TakeCut(b.Context(), []*moduledb.DB{s.DB})
 		require.NoError(b, err)
 		for range 512 {
 			require.NoError(b, s.Insert(b.Context(), uuid.NewString(), strings.Repeat("x", 1<<20)))

@@ -18,10 +18,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -46,7 +46,7 @@ var bareChildren = map[string]func(ctx context.Context) error{
 				CREATE TABLE other (id TEXT PRIMARY KEY, body TEXT NOT NULL) STRICT;
 				INSERT INTO other SELECT id, body FROM notes ORDER BY body DESC;`),
 		}
-		db, err := storage.New(p)
+		db, err := moduledb.New(p)
 		if err == nil {
 			err = db.Open(ctx)
 		}
@@ -86,10 +86,10 @@ func TestEmptyRoot(t *testing.T) {
 	})
 	t.Run("restore", func(t *testing.T) {
 		root := dirOnDisk(t)
-		db, err := storage.New(storagetest.Params(t.TempDir()))
+		db, err := moduledb.New(storagetest.Params(t.TempDir()))
 		require.NoError(t, err)
 		eventlog.New(db)
-		fill := storage.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
+		fill := moduledb.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
 		require.NoError(t, db.Open(t.Context()))
 		defer func() { require.NoError(t, db.Close(t.Context())) }()
 		require.NoError(t, fill.Write(t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
@@ -106,7 +106,7 @@ func TestEmptyRoot(t *testing.T) {
 			}
 			return nil
 		}))
-		_, err = backup.Take(t.Context(), backup.Params{Stores: []*storage.DB{db}, To: filepath.Join(root, "backup")})
+		_, err = backup.Take(t.Context(), backup.Params{Stores: []*moduledb.DB{db}, To: filepath.Join(root, "backup")})
 		require.NoError(t, err)
 		require.NoError(t, os.Mkdir(filepath.Join(root, "data"), 0o700))
 		runBare(t, "restore", root)

@@ -41,7 +41,7 @@ const maxReaders = 8
 // file and the index of the write-ahead log need one each.
 const MaxOpenFiles = 2*(maxReaders+1) + 2 + 2
 
-// defaultCacheSize is the total page cache in bytes, unless storage.DB.LimitCache sets another size.
+// defaultCacheSize is the total page cache in bytes, unless moduledb.DB.LimitCache sets another size.
 const defaultCacheSize = 48 << 20
 
 // Engine keeps a module's data in one SQLite file, with a single writer and a pool of readers. The engine itself only creates,
@@ -64,7 +64,7 @@ type Engine struct {
 	space     freeSpaceWatcher
 	followers followerSet
 
-	// The fields from here to openedFile are set and cleared under the lifecycle lock of storage.DB, while no read or write runs.
+	// The fields from here to openedFile are set and cleared under the lifecycle lock of moduledb.DB, while no read or write runs.
 	lock      *disk.Lock
 	writePool *sql.DB
 	writeConn *sqlconn.Pinned
@@ -332,7 +332,7 @@ func (e *Engine) CheckWritable(ctx context.Context) error {
 }
 
 // maxTenureMarks limits the rows of the table holon_marks. Its rows are unique tokens that tell copies of a database apart;
-// storage.DB.RecordHome adds them. The oldest tokens are deleted first.
+// moduledb.DB.RecordHome adds them. The oldest tokens are deleted first.
 const maxTenureMarks = 1000
 
 // RecordUseAsLiveDatabase records in the file that it is now the module's live database. since is the time of its first use, and mark is a
@@ -386,7 +386,7 @@ func (e *Engine) LikeWarnings() []string {
 	return e.likes.Warnings()
 }
 
-// Follow starts to track which pages of the open file change, as storage.DB.Follow describes.
+// Follow starts to track which pages of the open file change, as moduledb.DB.Follow describes.
 func (e *Engine) Follow(ctx context.Context, resumeToken string) (*Follower, error) {
 	f := &Follower{module: e.file.module}
 	if err := f.attach(ctx, e, resumeToken); err != nil {
@@ -399,7 +399,7 @@ func (e *Engine) DataOf(module string) migrate.Data {
 	return unopened{e, newOfflineEngine(e.file.dir, module).file}
 }
 
-// EndedTransactionCounter returns the counter of committed and rolled-back transactions. A storage.Cache reads it to learn when a change is
+// EndedTransactionCounter returns the counter of committed and rolled-back transactions. A moduledb.Cache reads it to learn when a change is
 // complete.
 func (e *Engine) EndedTransactionCounter() *atomic.Uint64 { return &e.endedTransactions }
 

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -66,12 +66,12 @@ func TestReserveOutlastsFreePages(t *testing.T) {
 }
 
 // logOn opens a store with an event log. It also returns a function that publishes an event of about one page.
-func logOn(t *testing.T, disk string) (*storage.DB, *eventlog.Log, func() error) {
+func logOn(t *testing.T, disk string) (*moduledb.DB, *eventlog.Log, func() error) {
 	t.Helper()
-	db, err := storage.New(storagetest.Params(filepath.Join(disk, "data")))
+	db, err := moduledb.New(storagetest.Params(filepath.Join(disk, "data")))
 	require.NoError(t, err)
 	log := eventlog.New(db)
-	writes := storage.Bind(db, func(context.Context, sqlconn.DBTX) (struct{}, error) { return struct{}{}, nil })
+	writes := moduledb.Bind(db, func(context.Context, sqlconn.DBTX) (struct{}, error) { return struct{}{}, nil })
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	return db, log, func() error {

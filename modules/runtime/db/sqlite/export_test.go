@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// storageDB is a *storage.DB, whose package imports this one.
+// storageDB is a *moduledb.DB, whose package imports this one.
 type storageDB any
 
 // engineOf reads the unexported field that holds the engine of db.

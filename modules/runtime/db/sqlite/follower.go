@@ -316,7 +316,7 @@ type Changes struct {
 	PageSize int
 	Pages    uint32
 	Count    int
-	// Closed is a token that lets storage.DB.Follow resume from here after a restart. It is set only if the database is closed and these
+	// Closed is a token that lets moduledb.DB.Follow resume from here after a restart. It is set only if the database is closed and these
 	// are its last changed pages.
 	Closed string
 

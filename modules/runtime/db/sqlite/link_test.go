@@ -7,13 +7,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 // linkedStore makes a data dir whose file is a link to another place, and returns the parameters of its store.
-func linkedStore(t *testing.T, to string) storage.Params {
+func linkedStore(t *testing.T, to string) moduledb.Params {
 	t.Helper()
 	p := storagetest.Params(t.TempDir())
 	require.NoError(t, os.Symlink(to, filepath.Join(p.Dir, "order.db")))
@@ -54,7 +54,7 @@ func TestLinkedJournalWithoutItsFile(t *testing.T) {
 	to, err := filepath.Rel(relative.Dir, path)
 	require.NoError(t, err)
 	require.NoError(t, os.Symlink(to, filepath.Join(relative.Dir, "order.db")))
-	for _, p := range []storage.Params{linkedStore(t, path), relative} {
+	for _, p := range []moduledb.Params{linkedStore(t, path), relative} {
 		require.ErrorIs(t, storagetest.NewStore(t, p).Open(t.Context()), store.ErrCorrupt)
 		require.Equal(t, journal, storagetest.MustRead(t, path+"-wal"))
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 )
 
 func TestMetrics(t *testing.T) {
@@ -52,11 +52,11 @@ func TestMetricsOfOneNode(t *testing.T) {
 	t.Parallel()
 	p := storagetest.Params(t.TempDir())
 	p.Metrics = prometheus.NewRegistry()
-	_, err := storage.New(p)
+	_, err := moduledb.New(p)
 	require.NoError(t, err)
-	_, err = storage.New(p)
+	_, err = moduledb.New(p)
 	require.ErrorContains(t, err, "register metrics", "the same module twice")
 	p.Module = "user"
-	_, err = storage.New(p)
+	_, err = moduledb.New(p)
 	require.NoError(t, err, "another module of the same node")
 }

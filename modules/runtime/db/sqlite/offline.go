@@ -49,7 +49,7 @@ func View(ctx context.Context, path, module string, fn func(context.Context, sql
 	return withFile(sqlitefile.ImmutableDSN(path), path, module, func(db *sql.DB) error { return fn(ctx, db) })
 }
 
-// StoreIDOf returns the ID of the module's database in the SQLite file at path, which must be as for [View]. It is holon's machinery.
+// StoreIDOf returns the ID of the module's database in the SQLite file at path, which must be as for [View].
 func StoreIDOf(ctx context.Context, path, module string) (storeID string, err error) {
 	err = View(ctx, path, module, func(ctx context.Context, db sqlconn.DBTX) error {
 		return db.QueryRowContext(ctx, `SELECT store_id FROM holon_store`).Scan(&storeID)
@@ -185,7 +185,7 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	return c, nil
 }
 
-// CutStopped locks the files of engines that are not started, and passes snapshots of them to use. storage.CutStopped has the rules.
+// CutStopped locks the files of engines that are not started, and passes snapshots of them to use. moduledb.CutStopped has the rules.
 func CutStopped(ctx context.Context, engines []*Engine, use func(*Cut) error) (err error) {
 	c := &Cut{}
 	defer func() {

@@ -11,25 +11,25 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 func TestNewRefuses(t *testing.T) {
 	t.Parallel()
-	for name, spoil := range map[string]func(*storage.Params){
-		"no module":     func(p *storage.Params) { p.Module = "" },
-		"a path":        func(p *storage.Params) { p.Module = "../order" },
-		"no dir":        func(p *storage.Params) { p.Dir = "" },
-		"no migrations": func(p *storage.Params) { p.Migrations = nil },
-		"no logger":     func(p *storage.Params) { p.Log = nil },
+	for name, spoil := range map[string]func(*moduledb.Params){
+		"no module":     func(p *moduledb.Params) { p.Module = "" },
+		"a path":        func(p *moduledb.Params) { p.Module = "../order" },
+		"no dir":        func(p *moduledb.Params) { p.Dir = "" },
+		"no migrations": func(p *moduledb.Params) { p.Migrations = nil },
+		"no logger":     func(p *moduledb.Params) { p.Log = nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := storagetest.Params(filepath.Join(t.TempDir(), "data"))
 			spoil(&p)
-			_, err := storage.New(p)
+			_, err := moduledb.New(p)
 			require.Error(t, err)
 		})
 	}

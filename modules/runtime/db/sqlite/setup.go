@@ -33,7 +33,7 @@ const createIdentityTable = `CREATE TABLE holon_store (
 	probed_at  INTEGER
 ) STRICT`
 
-// createMarksTable creates holon_marks, a table of unique tokens that tell copies of one database apart. storage.DB.RecordHome adds a token
+// createMarksTable creates holon_marks, a table of unique tokens that tell copies of one database apart. moduledb.DB.RecordHome adds a token
 // when the file becomes a module's live database. The files of early releases lack the table.
 const createMarksTable = `CREATE TABLE holon_marks (
 	id   INTEGER PRIMARY KEY,

@@ -15,8 +15,8 @@ import (
 
 	"holon/modules/runtime/backup"
 	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 	"holon/transport/status"
 )
 
@@ -100,7 +100,7 @@ func TestBackupToAShareWithoutLocks(t *testing.T) {
 	require.NoError(t, s.Insert(t.Context(), "a", "1"))
 	to := filepath.Join(dir, "backup")
 	for range 2 {
-		_, err = backup.Take(t.Context(), backup.Params{Stores: []*storage.DB{s.DB}, To: to})
+		_, err = backup.Take(t.Context(), backup.Params{Stores: []*moduledb.DB{s.DB}, To: to})
 		require.NoError(t, err)
 		_, err = backup.Verify(t.Context(), to)
 		require.NoError(t, err)

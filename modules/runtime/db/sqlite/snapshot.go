@@ -33,7 +33,7 @@ type Cut struct {
 	gates []*write.Gate
 }
 
-// TakeCut takes snapshots of several started engines at one instant, in the given order. storage.TakeCut has the rules.
+// TakeCut takes snapshots of several started engines at one instant, in the given order. moduledb.TakeCut has the rules.
 func TakeCut(ctx context.Context, engines []*Engine) (_ *Cut, err error) {
 	c := &Cut{}
 	defer func() {
@@ -101,7 +101,7 @@ func (c *Cut) beginSnapshots(ctx context.Context) error {
 	return nil
 }
 
-// Snapshot is a read-only view of one SQLite database at the instant at which storage.TakeCut took it. It is not safe for concurrent use.
+// Snapshot is a read-only view of one SQLite database at the instant at which moduledb.TakeCut took it. It is not safe for concurrent use.
 type Snapshot struct {
 	gate  *write.Gate
 	file  *databaseFile
@@ -111,7 +111,7 @@ type Snapshot struct {
 	conn  *sql.Conn
 }
 
-// newSnapshot opens the connection for a snapshot of e, but does not begin its read transaction yet. storage.DB.Close waits until the
+// newSnapshot opens the connection for a snapshot of e, but does not begin its read transaction yet. moduledb.DB.Close waits until the
 // snapshot is closed.
 func newSnapshot(ctx context.Context, e *Engine) (_ *Snapshot, err error) {
 	gate := &e.parts.Gate
@@ -211,7 +211,7 @@ const (
 //
 // After each MiB, Copy calls progress with the bytes copied and the total. progress may be nil. An error from progress ends the copy.
 //
-// A shutdown must not wait for a copy. So Copy fails with Unavailable if any database from the same storage.TakeCut begins to close. That
+// A shutdown must not wait for a copy. So Copy fails with Unavailable if any database from the same moduledb.TakeCut begins to close. That
 // database would otherwise wait until all the snapshots are closed.
 func (s *Snapshot) Copy(ctx context.Context, path string, progress func(done, total int64) error) error {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -72,7 +72,7 @@ func TestLostAndOtherStores(t *testing.T) {
 	}
 }
 
-func requireOutcome(t *testing.T, p storage.Params, id, want string) {
+func requireOutcome(t *testing.T, p moduledb.Params, id, want string) {
 	t.Helper()
 	path := filepath.Join(p.Dir, "order.db")
 	before := contents(t, p.Dir)

@@ -11,9 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/db/store"
-	"holon/modules/storage"
 )
 
 // recordedID returns the id of the store that the data dir has recorded, or "" if there is none.
@@ -129,7 +129,7 @@ func TestUnreadableRecord(t *testing.T) {
 }
 
 // reopenAndClose opens and closes an existing store, and returns its id.
-func reopenAndClose(t *testing.T, p storage.Params) string {
+func reopenAndClose(t *testing.T, p moduledb.Params) string {
 	t.Helper()
 	s := storagetest.NewStore(t, p)
 	require.NoError(t, s.Open(t.Context()))

@@ -37,7 +37,7 @@ type transaction struct {
 	beginStmt, commitStmt, rollbackStmt, savepointStmt, releaseStmt, undoStmt *sql.Stmt
 
 	tail       *wal.Tail
-	runTwice   bool // see storage.Params.Twice
+	runTwice   bool // see moduledb.Params.Twice
 	rolledBack bool // set by the rollback hook, cleared by begin
 	committing bool // set while the commit hook must allow the commit
 }

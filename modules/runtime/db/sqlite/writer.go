@@ -37,7 +37,7 @@ type writer struct {
 	checkpointer *checkpointer
 	space        *freeSpaceWatcher
 	vacuumer     *vacuumer
-	// endedTransactions counts the commits and rollbacks. A storage.Cache reads it to learn when a change is complete.
+	// endedTransactions counts the commits and rollbacks. A moduledb.Cache reads it to learn when a change is complete.
 	endedTransactions *atomic.Uint64
 
 	// batch holds the writes that were taken from the queue; those from index next on have not run yet. running holds the writes in

@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 )
 
 // GatherMetrics returns the values of counters and gauges and the counts of histograms, by name and labels.
@@ -83,7 +83,7 @@ func WithCallers(rounds int, call func(i int)) {
 }
 
 // ClosedStore makes a store with a row, closes it, and returns its id.
-func ClosedStore(t *testing.T, p storage.Params) (id string) {
+func ClosedStore(t *testing.T, p moduledb.Params) (id string) {
 	t.Helper()
 	s := NewStore(t, p)
 	require.NoError(t, s.Open(t.Context()))

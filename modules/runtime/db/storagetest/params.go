@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -26,21 +26,21 @@ func Migration(up string) *fstest.MapFile {
 	return &fstest.MapFile{Data: []byte("-- +goose Up\n-- +goose StatementBegin\n" + up + "\n-- +goose StatementEnd\n")}
 }
 
-func Params(dir string) storage.Params {
-	return storage.Params{
+func Params(dir string) moduledb.Params {
+	return moduledb.Params{
 		Module: "order", Dir: dir, Node: "test-node", Migrations: maps.Clone(Schema), Log: slog.New(slog.DiscardHandler),
 	}
 }
 
-func ServerAt(t *testing.T, address string) *storage.Server {
+func ServerAt(t *testing.T, address string) *moduledb.Server {
 	t.Helper()
 	database, err := postgres.Parse(address)
 	require.NoError(t, err)
-	return &storage.Server{Database: database, Writers: 1}
+	return &moduledb.Server{Database: database, Writers: 1}
 }
 
 // NodeAt returns the parameters of a new node, for a database that was not prepared.
-func NodeAt(t *testing.T, address string) storage.Params {
+func NodeAt(t *testing.T, address string) moduledb.Params {
 	t.Helper()
 	p := Params(t.TempDir())
 	p.Server = ServerAt(t, address)
@@ -61,7 +61,7 @@ func AsAdmin(t *testing.T, address string, statements ...string) (value string) 
 }
 
 // PostgresParams returns the parameters for a new database on PostgreSQL.
-func PostgresParams(t testing.TB, url string) storage.Params {
+func PostgresParams(t testing.TB, url string) moduledb.Params {
 	t.Helper()
 	p := Params(t.TempDir())
 	p.Migrations = maps.Clone(Schema)
@@ -69,12 +69,12 @@ func PostgresParams(t testing.TB, url string) storage.Params {
 	require.NoError(t, err)
 	_, err = postgres.Prepare(t.Context(), database, database, []string{"order"})
 	require.NoError(t, err)
-	p.Server = &storage.Server{Database: database}
+	p.Server = &moduledb.Server{Database: database}
 	return p
 }
 
 // OnBothEngines runs a test on SQLite and on PostgreSQL.
-func OnBothEngines(t *testing.T, test func(*testing.T, storage.Params)) {
+func OnBothEngines(t *testing.T, test func(*testing.T, moduledb.Params)) {
 	t.Helper()
 	t.Parallel()
 	t.Run("file", func(t *testing.T) {
@@ -89,7 +89,7 @@ func OnBothEngines(t *testing.T, test func(*testing.T, storage.Params)) {
 }
 
 // ReleaseParams returns the parameters of a binary with more migrations than the first one.
-func ReleaseParams(p storage.Params, version string, more ...string) storage.Params {
+func ReleaseParams(p moduledb.Params, version string, more ...string) moduledb.Params {
 	files := fstest.MapFS{"00001_notes.sql": Schema["00001_notes.sql"]}
 	for i, body := range more {
 		files[[...]string{"00002_a.sql", "00003_b.sql"}[i]] = Migration(body)
@@ -98,7 +98,7 @@ func ReleaseParams(p storage.Params, version string, more ...string) storage.Par
 	return p
 }
 
-func OpenAndClose(t *testing.T, p storage.Params) {
+func OpenAndClose(t *testing.T, p moduledb.Params) {
 	t.Helper()
 	s := NewStore(t, p)
 	require.NoError(t, s.Open(t.Context()))

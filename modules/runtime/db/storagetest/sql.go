@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
@@ -18,7 +19,7 @@ import (
 
 // DirectAndBehindPooler runs a test on PostgreSQL, and again behind PgBouncer in transaction mode. plain is a pool of pgx's own driver,
 // which connects directly.
-func DirectAndBehindPooler(t *testing.T, test func(t *testing.T, p storage.Params, plain *sql.DB)) {
+func DirectAndBehindPooler(t *testing.T, test func(t *testing.T, p moduledb.Params, plain *sql.DB)) {
 	t.Helper()
 	for _, name := range []string{"direct", "pooler"} {
 		t.Run(name, func(t *testing.T) {
@@ -62,10 +63,10 @@ type SQLFixture struct {
 	SQL *sql.DB
 }
 
-func OpenSQLFixture(t testing.TB, p storage.Params) SQLFixture {
+func OpenSQLFixture(t testing.TB, p moduledb.Params) SQLFixture {
 	t.Helper()
 	s := NewStore(t, p)
-	h := SQLFixture{s, storage.SQL(s.DB)}
+	h := SQLFixture{s, moduledb.SQL(s.DB)}
 	require.NoError(t, s.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, s.Close(context.WithoutCancel(t.Context()))) })
 	return h

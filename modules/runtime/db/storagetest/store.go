@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 )
@@ -69,19 +70,19 @@ func (q *Notes) All(ctx context.Context) (map[string]string, error) {
 
 // Store is an open database with its queries.
 type Store struct {
-	*storage.DB
-	*storage.Queries[*Notes]
+	*moduledb.DB
+	*moduledb.Queries[*Notes]
 }
 
-func NewStore(t testing.TB, p storage.Params) Store {
+func NewStore(t testing.TB, p moduledb.Params) Store {
 	t.Helper()
-	db, err := storage.New(p)
+	db, err := moduledb.New(p)
 	require.NoError(t, err)
-	return Store{DB: db, Queries: storage.Bind(db, PrepareNotes)}
+	return Store{DB: db, Queries: moduledb.Bind(db, PrepareNotes)}
 }
 
 // OpenStore opens a store and closes it at the end of the test.
-func OpenStore(t testing.TB, p storage.Params) Store {
+func OpenStore(t testing.TB, p moduledb.Params) Store {
 	t.Helper()
 	s := NewStore(t, p)
 	require.NoError(t, s.Open(t.Context()))
@@ -168,7 +169,7 @@ func (s Store) LimitPages(t *testing.T, more int) {
 
 // Tagger is a part of the module that tags notes, independently of the code that writes them.
 type Tagger struct {
-	queries *storage.Queries[sqlconn.DBTX]
+	queries *moduledb.Queries[sqlconn.DBTX]
 }
 
 func (g Tagger) Tag(ctx context.Context, note, tag string) error {
@@ -189,10 +190,10 @@ func (g Tagger) Count(t *testing.T) (n int) {
 }
 
 // OpenTagged opens a store with its tagger.
-func OpenTagged(t *testing.T, p storage.Params) (Store, Tagger) {
+func OpenTagged(t *testing.T, p moduledb.Params) (Store, Tagger) {
 	t.Helper()
 	s := NewStore(t, p)
-	g := Tagger{storage.Bind(s.DB, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })}
+	g := Tagger{moduledb.Bind(s.DB, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })}
 	require.NoError(t, s.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, s.Close(context.WithoutCancel(t.Context()))) })
 	return s, g
@@ -253,7 +254,7 @@ const (
 
 // ExecOne runs a statement that fails its transaction with ErrRefused unless it changes one row.
 func (s Store) ExecOne(ctx context.Context, text string, args ...any) error {
-	return storage.ExecOne(ctx, storage.SQL(s.DB), ErrRefused, text, args...)
+	return storage.ExecOne(ctx, moduledb.SQL(s.DB), ErrRefused, text, args...)
 }
 
 func (s Store) Clear(t *testing.T) {

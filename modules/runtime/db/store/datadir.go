@@ -26,7 +26,7 @@ func IsModule(name string) bool {
 
 var SnakeCasePattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
 
-// ReplacedPrefix begins the name of each folder that storage.MakeReplacedDir creates.
+// ReplacedPrefix begins the name of each folder that moduledb.MakeReplacedDir creates.
 const ReplacedPrefix = "replaced-"
 
 // Swap is the content of swap.json, a marker file that shows that a restore is replacing database files. The restore writes the marker

@@ -49,7 +49,7 @@ func UnavailableError(reason string, retryAfterSeconds int, cause error, format 
 }
 
 // LostStoreError reports that a module's database is missing, although the data dir shows that it existed. Open does not create an
-// empty database in its place, because users would find all their data gone. storage.Params.NewStore overrides that. The error matches
+// empty database in its place, because users would find all their data gone. moduledb.Params.NewStore overrides that. The error matches
 // ErrCorrupt.
 type LostStoreError struct {
 	Module, Path string
@@ -85,7 +85,7 @@ func (e *LostStoreError) Error() string {
 func (e *LostStoreError) Is(target error) bool { return target == ErrCorrupt }
 
 // OtherStoreError reports that a module's database was replaced by a different database. Its ID differs from the ID that the data dir
-// has saved. With storage.Params.NewStore, Open accepts the database instead. The error matches ErrCorrupt.
+// has saved. With moduledb.Params.NewStore, Open accepts the database instead. The error matches ErrCorrupt.
 type OtherStoreError struct {
 	Module, Path string
 	// StoreID is the ID of the database that was found, or "" if PostgreSQL has no data of the module. Known is the ID that the data

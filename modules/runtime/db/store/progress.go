@@ -8,7 +8,7 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
-// Progress records which step storage.DB.Open is running, so that other goroutines can report it.
+// Progress records which step moduledb.DB.Open is running, so that other goroutines can report it.
 type Progress struct {
 	// step is nil while Open is not running.
 	step atomic.Pointer[progressStep]

@@ -21,7 +21,7 @@ type Record struct {
 	StoreID string `json:"store_id"`
 	// Since is when the file <module>.store was written.
 	Since time.Time `json:"since"`
-	// Placed is set if an operator has deliberately installed this database, by a restore or with storage.Params.NewStore. The cluster then
+	// Placed is set if an operator has deliberately installed this database, by a restore or with moduledb.Params.NewStore. The cluster then
 	// prefers it to any other database of the module. The flag is cleared once the cluster has accepted the database.
 	Placed bool `json:"placed,omitempty"`
 	// Server is the address of the PostgreSQL database that holds the module's data. It is empty on SQLite.

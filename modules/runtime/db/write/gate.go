@@ -22,9 +22,9 @@ type Gate struct {
 	OnPostgres bool
 	// Isolation is the level of the module's transactions that request none.
 	Isolation sql.IsolationLevel
-	// TransactsTwice is storage.Params.Twice or storage.Params.Testing. SharesCommits is storage.Params.SharedCommits.
+	// TransactsTwice is moduledb.Params.Twice or moduledb.Params.Testing. SharesCommits is moduledb.Params.SharedCommits.
 	TransactsTwice, SharesCommits bool
-	// Tenant is storage.Params.Tenant.
+	// Tenant is moduledb.Params.Tenant.
 	Tenant tenancy.Name
 
 	Metrics  *Metrics

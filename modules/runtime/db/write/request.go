@@ -29,7 +29,7 @@ import (
 //
 // # The path of a write
 //
-// A module calls storage.Queries.Write, or storage.Rows.Update, which only converts the queries and calls storage.Queries.Write. Write
+// A module calls moduledb.Queries.Write, or moduledb.Rows.Update, which only converts the queries and calls moduledb.Queries.Write. Write
 // wraps its function in a Request. Gate.Submit lets the Throttle delay it if subscribers are behind, counts it as in flight, so that Close
 // waits for it, and passes it to the engine. sqlite.writer and pg.writer describe the further steps.
 //
@@ -86,7 +86,7 @@ type Session interface {
 // RunsOnlyOnce reports whether the write function must not be repeated, neither after a conflict nor for a test.
 func (r *Request) RunsOnlyOnce() bool { return r.Origin == sqldriver.FromBeginTx }
 
-// UsesBoundQueries reports whether the write comes from storage.Queries.Write, and not from the module's *sql.DB.
+// UsesBoundQueries reports whether the write comes from moduledb.Queries.Write, and not from the module's *sql.DB.
 func (r *Request) UsesBoundQueries() bool { return r.Origin == 0 }
 
 // Isolation returns the isolation level of the write's transaction. ctx is the context of the write.
@@ -201,7 +201,7 @@ func (r *Request) detachContext(writeErr error) error {
 }
 
 // onSavepoint is called when the write function sets an SQL savepoint. The caller must call undo if it rolls back to that savepoint.
-// undo drops the storage.Tally values, storage.WithCommit statements and storage.AfterCommit callbacks that were registered after the
+// undo drops the storage.Tally values, moduledb.WithCommit statements and storage.AfterCommit callbacks that were registered after the
 // savepoint.
 func (r *Request) onSavepoint() (undo func()) {
 	callbacks := len(r.AfterCommit)

@@ -15,7 +15,7 @@ const minThrottledWrites = 8
 
 // Throttle delays new writes under heavy load, so that event handlers get the CPU and the connections that they need.
 type Throttle struct {
-	// delay is a time.Duration, which storage.DB.SlowWrites sets.
+	// delay is a time.Duration, which moduledb.DB.SlowWrites sets.
 	delay atomic.Int64
 	// writes counts the writes in progress, including those that are being delayed.
 	writes atomic.Int32

@@ -14,7 +14,7 @@ const (
 	// Interruptible flags a write that may be cancelled in the middle of a statement, such as a write that runs event handlers.
 	//
 	// SQLite batches several writes in one transaction, and a cancelled statement rolls back all of them. So flagged writes run
-	// before the others. The flag also lets a context cancel the statements that the write runs through storage.SQL.
+	// before the others. The flag also lets a context cancel the statements that the write runs through moduledb.SQL.
 	Interruptible
 	// Priority flags a write that runs queued event handlers. On PostgreSQL it does not queue behind other writes for a session,
 	// and gets a connection first until such work has half of them.

@@ -7,13 +7,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 )
 
 // Each migration has its mistake in the line that ends with "-- here".
 func TestErrorsOfMigrationsNameTheLine(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		const first = "-- +goose Up\n-- Größe\n\nCREATE TABLE a (\n  id int CHECK (id > 0)\n);\n\n-- CREATE TABLE b (\n"
 		const strayComma = "CREATE TABLE b (\n  größe text DEFAULT ('äöüäöüäöüäöü'),\n  n int CHECK (n > 0),\n) -- here\n;\nCREATE TABLE c (n int);\n"
 		routine := "CREATE TRIGGER t AFTER INSERT ON a BEGIN\nSELECT (1);\nSELECT (1, ); -- here\nSELECT (2);\nEND;\n"

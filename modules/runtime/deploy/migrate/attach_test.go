@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 )
 
 // pins are a part's migrations.
@@ -18,7 +18,7 @@ func pins() fstest.MapFS {
 }
 
 // openWith opens a store with a part and returns it with the error.
-func openWith(t *testing.T, p storage.Params, name string, migrations fstest.MapFS) (storagetest.Store, error) {
+func openWith(t *testing.T, p moduledb.Params, name string, migrations fstest.MapFS) (storagetest.Store, error) {
 	t.Helper()
 	s := storagetest.NewStore(t, p)
 	s.Attach(name, migrations)

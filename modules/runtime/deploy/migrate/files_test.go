@@ -10,13 +10,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/deploy/migrate"
-	"holon/modules/storage"
 )
 
 // withFiles gives p the first migration of library, and further files as they are.
-func withFiles(p storage.Params, files map[string]string) storage.Params {
+func withFiles(p moduledb.Params, files map[string]string) moduledb.Params {
 	p = library(p, "")
 	for name, text := range files {
 		p.Migrations.(fstest.MapFS)[name] = &fstest.MapFile{Data: []byte(text)}
@@ -27,7 +27,7 @@ func withFiles(p storage.Params, files map[string]string) storage.Params {
 const deleteBook = "-- +goose Up\nDELETE FROM books WHERE id = 1;\n"
 
 func TestFilesThatNeverRunAreNamed(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		files := map[string]string{}
 		for _, name := range []string{"00002-add.sql", "00002.sql", "V2__add.sql", "0000_add.sql", "2026-03-01_add.sql", "00002_add.SQL", "add.sql",
 			"00002_add.sql.txt", "more/00002_add.sql"} {
@@ -55,7 +55,7 @@ func TestMissingFolderOfMigrationsIsNamed(t *testing.T) {
 }
 
 func TestDirectivesWithOtherBlanks(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		log, text := storagetest.BufferLogger()
 		p.Log = log
 		requireBooks(t, withFiles(p, map[string]string{"00002_a.sql": "--+holon breaks older releases\r\n--+holon nonsense\n" + deleteBook}), "2:1 3:2")
@@ -66,7 +66,7 @@ func TestDirectivesWithOtherBlanks(t *testing.T) {
 }
 
 func TestErrorsOfMigrationsNameFileAndRemedy(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		body := "CREATE TRIGGER t AFTER INSERT ON books BEGIN\nSELECT 1;\nEND;"
 		if p.Server != nil {
 			body = "CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS $$ BEGIN\nRETURN 1;\nEND $$;"
@@ -95,7 +95,7 @@ func TestTriggersNeedNoSemicolonBeforeStatementEnd(t *testing.T) {
 }
 
 func TestMigrationOfAMergedBranch(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		files := map[string]string{"00009_ours.sql": "-- +goose Up"}
 		requireBooks(t, withFiles(p, files), allBooks)
 		files["00005_theirs.sql"] = deleteBook

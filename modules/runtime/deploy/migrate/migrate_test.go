@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 )
 
 func TestNewerSchemaIsAccepted(t *testing.T) {
@@ -83,7 +83,7 @@ func TestMigrationThatBreaksReferences(t *testing.T) {
 }
 
 // taggedStore returns the parameters of a closed store that holds a note and a tag that refers to it.
-func taggedStore(t *testing.T) storage.Params {
+func taggedStore(t *testing.T) moduledb.Params {
 	t.Helper()
 	p := storagetest.Params(t.TempDir())
 	s := storagetest.NewStore(t, p)

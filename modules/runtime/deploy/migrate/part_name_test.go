@@ -6,10 +6,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/deploy/migrate"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -17,7 +17,7 @@ import (
 // and versions.
 func TestModuleWithTheNameOfAPart(t *testing.T) {
 	t.Parallel()
-	run := func(t *testing.T, p storage.Params) {
+	run := func(t *testing.T, p moduledb.Params) {
 		t.Helper()
 		use := func(part fstest.MapFS) (string, error) {
 			log, text := storagetest.BufferLogger()

@@ -11,9 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 )
 
 const (
@@ -30,7 +30,7 @@ const (
 )
 
 // library gives p two authors and three books, whose foreign key has some actions, and then further migrations from 00002_m.sql on.
-func library(p storage.Params, actions string, further ...string) storage.Params {
+func library(p moduledb.Params, actions string, further ...string) moduledb.Params {
 	first := `CREATE TABLE authors (id bigint PRIMARY KEY, name text);
 		CREATE TABLE books (id bigint PRIMARY KEY, author bigint REFERENCES authors ` + actions + `);
 		INSERT INTO authors VALUES (1, 'a'), (2, 'b');
@@ -44,11 +44,11 @@ func library(p storage.Params, actions string, further ...string) storage.Params
 }
 
 // queryOnWriter opens a store and runs a query on its writer. It returns the rows separated by spaces, or the error of Open.
-func queryOnWriter(t *testing.T, p storage.Params, query string) (string, error) {
+func queryOnWriter(t *testing.T, p moduledb.Params, query string) (string, error) {
 	t.Helper()
-	db, err := storage.New(p)
+	db, err := moduledb.New(p)
 	require.NoError(t, err)
-	queries := storage.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
+	queries := moduledb.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
 	defer func() { require.NoError(t, db.Close(t.Context())) }()
 	if err := db.Open(t.Context()); err != nil {
 		return "", err
@@ -73,7 +73,7 @@ func queryOnWriter(t *testing.T, p storage.Params, query string) (string, error)
 
 const selectBooks = `SELECT id || ':' || coalesce(author, 0) FROM books ORDER BY id`
 
-func requireBooks(t *testing.T, p storage.Params, want string) {
+func requireBooks(t *testing.T, p moduledb.Params, want string) {
 	t.Helper()
 	books, err := queryOnWriter(t, p, selectBooks)
 	require.NoError(t, err)
@@ -84,7 +84,7 @@ func requireBooks(t *testing.T, p storage.Params, want string) {
 // change nothing.
 type referenceCase struct{ actions, migration, want string }
 
-func (c referenceCase) run(t *testing.T, p storage.Params) {
+func (c referenceCase) run(t *testing.T, p moduledb.Params) {
 	if c.want != "" {
 		requireBooks(t, library(p, c.actions, c.migration), c.want)
 		return

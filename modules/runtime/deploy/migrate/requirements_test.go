@@ -10,11 +10,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/deploy/migrate"
-	"holon/modules/storage"
 )
 
 func TestOlderReleaseMustNotWrite(t *testing.T) {
@@ -73,9 +73,9 @@ func TestMisspeltDirective(t *testing.T) {
 // TestRecordsOfALaterFormat checks that files of a later format beside a store are rejected and left unchanged.
 func TestRecordsOfALaterFormat(t *testing.T) {
 	t.Parallel()
-	for name, file := range map[string]func(storage.Params) string{
-		"store": func(p storage.Params) string { return filepath.Join(p.Dir, store.RecordFileOf(p.Module)) },
-		"swap":  func(p storage.Params) string { return store.SwapFile(p.Dir) },
+	for name, file := range map[string]func(moduledb.Params) string{
+		"store": func(p moduledb.Params) string { return filepath.Join(p.Dir, store.RecordFileOf(p.Module)) },
+		"swap":  func(p moduledb.Params) string { return store.SwapFile(p.Dir) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

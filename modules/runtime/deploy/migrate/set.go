@@ -22,7 +22,7 @@ import (
 // Set holds all migrations that this binary has for one database: the module's own, and those of attached components such as
 // the event log. Both engines use it to compare a database with this binary.
 type Set struct {
-	// Tenant is storage.Params.Tenant.
+	// Tenant is moduledb.Params.Tenant.
 	Tenant          tenancy.Name
 	Module, Release string
 	// ModuleFiles are the migrations of the module itself.
@@ -38,7 +38,7 @@ type Set struct {
 	IsPortable func() bool
 	// ownTables returns the tables that the module's own migrations create.
 	ownTables func() []string
-	// ReservedTables is storage.Params.ReservedTables.
+	// ReservedTables is moduledb.Params.ReservedTables.
 	ReservedTables []string
 	// TakenTableNames caches the result of findTakenTableNames.
 	TakenTableNames func() []string
@@ -48,12 +48,12 @@ type Set struct {
 	Handovers  []Handover
 	// Guarded has the names of the migrations that [Upgrade.Guard] has selected.
 	Guarded []string
-	// problems holds the portability problems that Open has found in the SQLite schema, for storage.DB.Problems.
+	// problems holds the portability problems that Open has found in the SQLite schema, for moduledb.DB.Problems.
 	problems atomic.Pointer[[]Problem]
 }
 
 // Component is a named set of migrations in a module's database. It belongs either to the module itself, or to a component that
-// storage.DB.Attach has added, such as the event log.
+// moduledb.DB.Attach has added, such as the event log.
 type Component struct {
 	// Name is the name of the component or module. Table is the table in which goose records its applied migrations.
 	Name, Table string
@@ -72,7 +72,7 @@ func (s *Set) SetModuleFiles(files fs.FS) {
 	s.TakenTableNames = sync.OnceValue(s.findTakenTableNames)
 }
 
-// Attach adds the migrations of a component, as storage.DB.Attach describes.
+// Attach adds the migrations of a component, as moduledb.DB.Attach describes.
 func (s *Set) Attach(name string, migrations fs.FS) {
 	p := Component{name, name + owntables.VersionSuffix, portable.ConvertToUTF8(migrations)}
 	if name == s.Module {

@@ -6,10 +6,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -82,7 +82,7 @@ func TestRehearsalGivesEachMigrationItsSchema(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	p := library(storagetest.PostgresParams(t, postgrestest.Database(t)), "", "SELECT set_config('search_path', '', false);", "DELETE FROM books;")
-	db, err := storage.New(p)
+	db, err := moduledb.New(p)
 	require.NoError(t, err)
 	defer db.Close(t.Context())
 	pool := p.Server.Database.Open(postgres.SessionOptions{Schema: "order"}, 1)

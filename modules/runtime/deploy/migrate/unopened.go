@@ -16,8 +16,8 @@ import (
 	"holon/modules/runtime/db/sqltrace"
 )
 
-// Unopened works on a module's data while no storage.DB of this node has it open. A start uses it to find out what a new release would do
-// to the data, before it changes anything. It is holon's machinery.
+// Unopened works on a module's data while no moduledb.DB of this node has it open. A start uses it to find out what a new release would do
+// to the data, before it changes anything.
 type Unopened struct {
 	// Module is the name under which the data is stored.
 	Module string
@@ -87,10 +87,10 @@ func (u Unopened) Read(ctx context.Context, fn func(sqlconn.DBTX) error) error {
 	return u.engine.Read(ctx, fn)
 }
 
-// ErrOtherProgram means that a PostgreSQL schema belongs to another program, and that storage.DB.Admit has yet to decide.
+// ErrOtherProgram means that a PostgreSQL schema belongs to another program, and that moduledb.DB.Admit has yet to decide.
 var ErrOtherProgram = errors.New("the schema belongs to another program")
 
-// Validate is like storage.DB.Validate followed by Read, for the DB's own module. On PostgreSQL its connection stays open until
+// Validate is like moduledb.DB.Validate followed by Read, for the DB's own module. On PostgreSQL its connection stays open until
 // [Unopened.Disconnect], so that the next module can use it too.
 func (u Unopened) Validate(ctx context.Context, fn func(sqlconn.DBTX) error) error {
 	if u.validator != nil {

@@ -13,10 +13,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -44,8 +44,8 @@ func declare(modules ...testModule) *Declarations {
 // testNode has the open databases of the release that was deployed last.
 type testNode struct {
 	t      testing.TB
-	params storage.Params
-	dbs    []*storage.DB
+	params moduledb.Params
+	dbs    []*moduledb.DB
 	pools  map[string]*sql.DB
 }
 
@@ -62,11 +62,11 @@ func onBothEngines(t *testing.T, test func(*testing.T, *testNode)) {
 
 func newTestNode(t testing.TB, engine string) *testNode {
 	t.Helper()
-	n := &testNode{t: t, params: storage.Params{Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}}
+	n := &testNode{t: t, params: moduledb.Params{Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}}
 	if engine == "postgres" {
 		database, err := postgres.Parse(postgrestest.Database(t))
 		require.NoError(t, err)
-		n.params.Server = &storage.Server{Database: database, Writers: 1}
+		n.params.Server = &moduledb.Server{Database: database, Writers: 1}
 	}
 	t.Cleanup(n.stop)
 	return n
@@ -107,12 +107,12 @@ func (n *testNode) prepare(accept string, modules ...testModule) Deploy {
 			files[fmt.Sprintf("%d_%s.sql", i+1, cmp.Or(m.fileName, "step"))] = &fstest.MapFile{Data: []byte("-- +goose Up\n" + text + "\n")}
 		}
 		p.Module, p.Migrations = m.name, files
-		db, err := storage.New(p)
+		db, err := moduledb.New(p)
 		require.NoError(n.t, err)
 		eventlog.New(db)
 		db.Unopened(m.name).SetHandedOver(handedOver)
 		n.dbs, d.Stores = append(n.dbs, db), append(d.Stores, NewStore(db, m.topics))
-		n.pools[m.name] = storage.SQL(db)
+		n.pools[m.name] = moduledb.SQL(db)
 	}
 	return d
 }

@@ -20,6 +20,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/deploy/release"
@@ -38,7 +39,7 @@ import (
 type site struct {
 	t       *testing.T
 	dir     string
-	server  *storage.Server
+	server  *moduledb.Server
 	accept  []string
 	inlets  []broker.Inlet
 	outlets []broker.Outlet
@@ -68,7 +69,7 @@ func onEachEngine(t *testing.T, test func(*testing.T, *site)) {
 			if engine == "postgres" {
 				database, err := postgres.Parse(postgrestest.Database(t))
 				require.NoError(t, err)
-				s.server = &storage.Server{Database: database, Writers: 1}
+				s.server = &moduledb.Server{Database: database, Writers: 1}
 			}
 			t.Cleanup(s.stop)
 			test(t, s)
@@ -99,7 +100,7 @@ func (s *site) wire(version string, all []modules.Module) (n *node, placed []str
 		p.Placed = kernel.Names(kernel.OpenAll(all...))
 	}
 	own := modules.Node{Name: uuid.NewString(), Boot: uuid.NewString(), Version: version, DataDir: s.dir}
-	own.Server = func(string) *storage.Server { return s.server }
+	own.Server = func(string) *moduledb.Server { return s.server }
 	log := slog.New(slog.NewTextHandler(cmp.Or(s.warnings, io.Discard), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	newMetrics := func() prometheus.Registerer { return prometheus.NewRegistry() }
 	require.NoError(s.t, p.Wire(log, wiring.ExportValues(own), wiring.Populate(&n.host), wiring.Export(newMetrics)))

@@ -10,9 +10,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/runtime/work/replies"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 )
@@ -35,10 +35,10 @@ func deployTill(n *testNode, methods ...contract.Described) (stored *replies.Sto
 	p := n.params
 	p.Module = "till"
 	p.Migrations = fstest.MapFS{}
-	db, err := storage.New(p)
+	db, err := moduledb.New(p)
 	require.NoError(n.t, err)
 	n.dbs = append(n.dbs, db)
-	n.pools["till"] = storage.SQL(db)
+	n.pools["till"] = moduledb.SQL(db)
 	eventlog.New(db)
 	stored = replies.New(db, p.Log)
 	store := NewStore(db, nil)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/deploy/migrate"
@@ -15,7 +16,6 @@ import (
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/replies"
 	"holon/modules/runtime/work/storedwork"
-	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery/model"
@@ -26,9 +26,9 @@ import (
 // Store holds the record of one module's database while the module runs. It implements model.History. A [Deploy] opens the database and
 // fills in the record.
 type Store struct {
-	db      *storage.DB
+	db      *moduledb.DB
 	data    migrate.Unopened
-	queries *storage.Queries[sqlconn.DBTX]
+	queries *moduledb.Queries[sqlconn.DBTX]
 	topics  []string
 	work    storedWork
 	// schedules has the time zone and cron expression of each schedule.
@@ -43,10 +43,10 @@ type Store struct {
 }
 
 // NewStore returns the Store of a database that is not open yet. topics are those of the module's contract.
-func NewStore(db *storage.DB, topics []contract.AnyTopic) *Store {
+func NewStore(db *moduledb.DB, topics []contract.AnyTopic) *Store {
 	s := &Store{db: db, data: db.Unopened(db.Module())}
 	s.work.EventLog = eventlog.StoredWork(db)
-	s.queries = storage.BindReadCommitted(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
+	s.queries = moduledb.BindReadCommitted(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 	for _, t := range topics {
 		s.topics = append(s.topics, t.Info().Name)
 	}

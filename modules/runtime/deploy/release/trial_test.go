@@ -13,9 +13,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -60,7 +60,7 @@ type feeNode struct {
 func newFeeNode(t *testing.T, engine string) *feeNode {
 	t.Helper()
 	testenv.Slow(t)
-	n := &feeNode{testNode: &testNode{t: t, params: storage.Params{Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}}}
+	n := &feeNode{testNode: &testNode{t: t, params: moduledb.Params{Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}}}
 	n.applied = []string{feeSchema, feeOnSQLite}
 	if engine == "postgres" {
 		n.applied[1] = feeOnPostgres
@@ -73,7 +73,7 @@ func newFeeNode(t *testing.T, engine string) *feeNode {
 		n.administer(`CREATE ROLE ` + role + ` LOGIN; ALTER DATABASE %I OWNER TO ` + role)
 		database, err := postgres.Parse(address + "?user=" + role)
 		require.NoError(t, err)
-		n.params.Server = &storage.Server{Database: database, Writers: 1}
+		n.params.Server = &moduledb.Server{Database: database, Writers: 1}
 	}
 	t.Cleanup(n.stop)
 	require.Empty(t, n.deploy("", n.fee()))

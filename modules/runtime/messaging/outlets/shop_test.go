@@ -20,12 +20,12 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/runtime/delivery/model"
@@ -80,7 +80,7 @@ type node struct {
 	log     logBuffer
 	metrics *prometheus.Registry
 	outbox  *events.Outbox
-	sql     *storage.Queries[sqlconn.DBTX]
+	sql     *moduledb.Queries[sqlconn.DBTX]
 	stop    func()
 }
 
@@ -93,8 +93,8 @@ func (s *shopFixture) wire(t testing.TB, changes ...func(*kernel.Placement)) (*n
 		modules.Public(sold, returned),
 		modules.Database(schema),
 		modules.Subscribe(books, modules.On(sold, func(context.Context, sale) error { s.booked.Add(1); return nil })),
-		fx.Invoke(func(o *events.Outbox, db *storage.DB) {
-			n.outbox, n.sql = o, storage.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
+		fx.Invoke(func(o *events.Outbox, db *moduledb.DB) {
+			n.outbox, n.sql = o, moduledb.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
 		}))
 	p := kernel.Placement{
 		All: kernel.OpenAll(shop), Placed: []string{"shop"}, Delivery: model.DefaultSettings(),
@@ -108,7 +108,7 @@ func (s *shopFixture) wire(t testing.TB, changes ...func(*kernel.Placement)) (*n
 	if s.database != "" {
 		database, err := postgres.Parse(s.database)
 		require.NoError(t, err)
-		self.DataDir, self.Server = t.TempDir(), func(string) *storage.Server { return &storage.Server{Database: database} }
+		self.DataDir, self.Server = t.TempDir(), func(string) *moduledb.Server { return &moduledb.Server{Database: database} }
 	}
 	self.Dir = self.DataDir
 	return n, p.Wire(slog.New(slog.NewTextHandler(&n.log, nil)), wiring.Populate(&n.Host), wiring.ExportValues(self),

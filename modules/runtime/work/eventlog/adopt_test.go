@@ -10,11 +10,11 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/sqlscan"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -27,8 +27,8 @@ func TestStatementsNameTheOwnSchemaBesideAdoptedTables(t *testing.T) {
 	server, err := postgres.Parse(address)
 	require.NoError(t, err)
 	open := func(module, adopt string) (*eventlog.Log, error) {
-		db, err := storage.New(storage.Params{
-			Module: module, Adopt: adopt, Dir: t.TempDir(), Migrations: embed.FS{}, Server: &storage.Server{Database: server}, Log: slog.New(slog.DiscardHandler),
+		db, err := moduledb.New(moduledb.Params{
+			Module: module, Adopt: adopt, Dir: t.TempDir(), Migrations: embed.FS{}, Server: &moduledb.Server{Database: server}, Log: slog.New(slog.DiscardHandler),
 		})
 		require.NoError(t, err)
 		log := eventlog.New(db)

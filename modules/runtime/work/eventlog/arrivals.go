@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/write"
@@ -49,7 +50,7 @@ type Arrivals struct {
 	ids        *eventIDGenerator
 	deliveries *deliveryWriter
 	events     *eventStore
-	queries    *storage.Queries[preparedStatements]
+	queries    *moduledb.Queries[preparedStatements]
 	// cleanedUpTo is the latest time in the last batch that ForgetReceipts has deleted, if that batch was full, and otherwise 0. The next
 	// batch begins there, because PostgreSQL keeps the deleted rows while any older transaction is open.
 	cleanedUpTo *atomic.Int64
@@ -57,9 +58,9 @@ type Arrivals struct {
 
 // NewArrivals returns the store for the messages that a module receives from brokers and webhooks. It adds a table for their ids to
 // db, and must be called before db is opened. The table has its own migrations, so that a release without this feature can ignore it.
-func NewArrivals(db *storage.DB, log *Log) *Arrivals {
+func NewArrivals(db *moduledb.DB, log *Log) *Arrivals {
 	attachMigrations(db, inletTables.Migrations, "arrivals")
-	queries := storage.BindReadCommitted(db, func(ctx context.Context, db sqlconn.DBTX) (preparedStatements, error) {
+	queries := moduledb.BindReadCommitted(db, func(ctx context.Context, db sqlconn.DBTX) (preparedStatements, error) {
 		return inletSQL.prepareAll(ctx, db, log.db)
 	})
 	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries, cleanedUpTo: new(atomic.Int64)}
@@ -154,7 +155,7 @@ func appendBatchAtCommit(ctx context.Context, db *database, ids *eventIDGenerato
 		a.Event.ID = ids.next()
 	}
 	type arrival = *delivery.Arrival
-	err := storage.WithCommit(ctx, pgdriver.CommitStatement{SQL: db.commitSQL.insertArrivals, Proof: db.commitSQL.probeEvent, Proven: []any{batch[0].Event.ID}, Args: []any{
+	err := moduledb.WithCommit(ctx, pgdriver.CommitStatement{SQL: db.commitSQL.insertArrivals, Proof: db.commitSQL.probeEvent, Proven: []any{batch[0].Event.ID}, Args: []any{
 		mapSlice(batch, func(a arrival) string { return a.Event.ID }),
 		mapSlice(batch, func(a arrival) string { return a.Event.Topic }),
 		mapSlice(batch, func(a arrival) string { return a.Event.Key }),

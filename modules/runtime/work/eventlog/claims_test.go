@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/bus"
@@ -20,7 +20,7 @@ import (
 )
 
 // startReplica starts one node of a subscriber on PostgreSQL, and returns its bus.
-func startReplica(t *testing.T, p storage.Params, s contract.Subscriber, h delivery.Handler) *bus.Local {
+func startReplica(t *testing.T, p moduledb.Params, s contract.Subscriber, h delivery.Handler) *bus.Local {
 	t.Helper()
 	p.Dir = t.TempDir()
 	m, local := moduleWith(t, p), bus.NewLocal()

@@ -7,15 +7,15 @@ import (
 	"fmt"
 	"time"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg/onlineindex"
 	"holon/modules/runtime/db/pg/periodic"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 )
 
 // database is the module's database, with the prepared statements of the event log. All parts of a [Log] share one instance.
 type database struct {
-	*storage.Queries[preparedStatements]
+	*moduledb.Queries[preparedStatements]
 	// onPostgres is true on PostgreSQL, where other nodes write to the log too.
 	onPostgres bool
 	// qualify adapts a statement with package ownschema. commitSQL holds the statements that are sent with a commit, and

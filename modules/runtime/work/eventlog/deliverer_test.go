@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
@@ -83,7 +83,7 @@ func (a countingPublisher) Publish(subscriber string, messages ...*message.Messa
 }
 
 // openShared opens the module on one more node, which does not deliver.
-func openShared(t *testing.T, p storage.Params) module {
+func openShared(t *testing.T, p moduledb.Params) module {
 	t.Helper()
 	p.Dir = t.TempDir()
 	m := moduleWith(t, p)

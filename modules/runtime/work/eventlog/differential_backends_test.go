@@ -23,6 +23,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/runtime/work/replies"
@@ -198,7 +199,7 @@ func (b plainBackend) deliver(ctx context.Context, handlers []txFunc) []error {
 // holonBackend is the module bank, with a store like that of modules.Database, and an event consumer.
 type holonBackend struct {
 	db, plain *sql.DB
-	store     *storage.DB
+	store     *moduledb.DB
 	replies   *replies.Store
 	metrics   *prometheus.Registry
 	bus       *bus.Local
@@ -226,7 +227,7 @@ func openHolonOnSQLite(t *testing.T, schema string) sqlBackend {
 
 func openBankOnSQLite(t *testing.T, options bankOptions) *holonBackend {
 	dir := t.TempDir()
-	b := openHolon(t, storage.Params{Module: "bank", Dir: dir}, options)
+	b := openHolon(t, moduledb.Params{Module: "bank", Dir: dir}, options)
 	b.plain = connectSQLite(t, filepath.Join(dir, "bank.db"), "")
 	return b
 }
@@ -244,17 +245,17 @@ func openBankOnPostgres(t *testing.T, address, poolMode string, options bankOpti
 	return b
 }
 
-func openHolon(t *testing.T, params storage.Params, options bankOptions) *holonBackend {
+func openHolon(t *testing.T, params moduledb.Params, options bankOptions) *holonBackend {
 	migration := "-- +goose Up\n-- +goose StatementBegin\n" + options.schema + "\n-- +goose StatementEnd\n"
 	params.Migrations, params.Log = fstest.MapFS{"00001_bank.sql": {Data: []byte(migration)}}, slog.New(slog.DiscardHandler)
 	params.SharedCommits = options.sharedCommits
 	registry := prometheus.NewRegistry()
 	params.Metrics = registry
-	store, err := storage.New(params)
+	store, err := moduledb.New(params)
 	require.NoError(t, err)
 	require.NoError(t, store.SetIsolation(options.level))
 	log := eventlog.New(store)
-	b := &holonBackend{db: storage.SQL(store), store: store, replies: replies.New(store, params.Log), metrics: registry, bus: bus.NewLocal()}
+	b := &holonBackend{db: moduledb.SQL(store), store: store, replies: replies.New(store, params.Log), metrics: registry, bus: bus.NewLocal()}
 	require.NoError(t, store.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, store.Close(context.WithoutCancel(t.Context()))) })
 
@@ -346,10 +347,10 @@ type relayedBackend struct {
 
 func withRelay(t *testing.T, bank sqlBackend) relayedBackend {
 	logger := slog.New(slog.DiscardHandler)
-	store, err := storage.New(storage.Params{Module: "teller", Dir: t.TempDir(), Log: logger,
+	store, err := moduledb.New(moduledb.Params{Module: "teller", Dir: t.TempDir(), Log: logger,
 		Migrations: fstest.MapFS{"00001_nothing.sql": {Data: []byte("-- +goose Up\nSELECT 1;\n")}}})
 	require.NoError(t, err)
-	b := relayedBackend{holonBackend: bank.(*holonBackend), teller: storage.SQL(store), log: eventlog.New(store), topic: handlerRequested}
+	b := relayedBackend{holonBackend: bank.(*holonBackend), teller: moduledb.SQL(store), log: eventlog.New(store), topic: handlerRequested}
 	b.topic.Key = func(id string) string { return strings.Fields(id)[0] }
 	b.topic.Version = func(id string) int64 { return int64(strings.Count(id, "+")) }
 	require.NoError(t, store.Open(t.Context()))

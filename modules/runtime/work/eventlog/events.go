@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/write"
 	"holon/modules/storage"
@@ -100,7 +101,7 @@ func (s *eventStore) AppendLast(ctx context.Context, e *model.Event, subscribers
 // lazyEventID if it is not assigned yet.
 func (s *eventStore) appendAtCommit(ctx context.Context, e *model.Event, id any, subscribers []string, committed func([]model.Delivery)) error {
 	var deliveries []model.Delivery
-	err := storage.WithCommit(ctx, pgdriver.CommitStatement{
+	err := moduledb.WithCommit(ctx, pgdriver.CommitStatement{
 		SQL: s.db.commitSQL.insertEvent,
 		Args: []any{id, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, strings.Join(subscribers, ","), e.Data,
 			model.ShardOf(e.Key), e.Timer},
@@ -261,7 +262,7 @@ func (s *eventStore) SaveOutcomes(ctx context.Context, outcomes []model.Outcome)
 func (s *eventStore) saveFailure(ctx context.Context, q preparedStatements, o *model.Outcome) error {
 	attempts, due, parked := o.Attempts, toUnixMicrosOrZero(o.Due), boolToInt(o.State == model.Parked)
 	if s.db.onPostgres {
-		return storage.WithCommit(ctx, pgdriver.CommitStatement{SQL: s.db.commitSQL.updateFailed, Args: []any{jsonArray([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
+		return moduledb.WithCommit(ctx, pgdriver.CommitStatement{SQL: s.db.commitSQL.updateFailed, Args: []any{jsonArray([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
 	}
 	return q.exec(ctx, updateFailedSQLite, attempts, due, parked, o.Reason, o.ID)
 }
@@ -271,7 +272,7 @@ func (s *eventStore) saveFailure(ctx context.Context, q preparedStatements, o *m
 func (s *eventStore) deleteDelivered(ctx context.Context, q preparedStatements, ids []int64, epoch string) error {
 	slices.Sort(ids)
 	if s.db.onPostgres {
-		return storage.WithCommit(ctx, pgdriver.CommitStatement{SQL: s.db.commitSQL.deleteDelivered, Args: []any{jsonArray(ids), epoch}})
+		return moduledb.WithCommit(ctx, pgdriver.CommitStatement{SQL: s.db.commitSQL.deleteDelivered, Args: []any{jsonArray(ids), epoch}})
 	}
 	// Delete each range of consecutive ids with one statement.
 	for len(ids) > 0 {

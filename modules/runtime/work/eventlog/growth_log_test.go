@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"modernc.org/sqlite"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -59,7 +59,7 @@ const (
 func openAgedLog(t *testing.T, ctx context.Context, h logAge) *agedLog {
 	t.Helper()
 	l := &agedLog{logAge: h, t: t, began: time.Now().Add(-24 * time.Hour)}
-	p := storage.Params{Module: "order", Migrations: schema, Log: slog.New(slog.DiscardHandler)}
+	p := moduledb.Params{Module: "order", Migrations: schema, Log: slog.New(slog.DiscardHandler)}
 	var address string
 	if h.server != nil {
 		address = h.server.Database(t)

@@ -47,7 +47,7 @@ func (in *inbox) HasReceipt(ctx context.Context, r model.Receipt) (bool, error) 
 // HandleOne runs the handler fn unless the event has been handled before, and reports whether fn ran.
 //
 // One transaction holds the writes of fn and the record that the event was handled. An error from fn rolls both back, and is returned
-// unchanged. All other errors come from storage.Queries.Write.
+// unchanged. All other errors come from moduledb.Queries.Write.
 func (in *inbox) HandleOne(ctx context.Context, r model.Receipt, fn func(context.Context) error) (ran bool, err error) {
 	err = in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q preparedStatements) error {
 		e := &model.Effect{Receipt: r}

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
@@ -127,7 +127,7 @@ func TestIndexesWithoutTheRightToBuild(t *testing.T) {
 	database, err := postgres.Parse(address.String())
 	require.NoError(t, err)
 	p := a.params
-	p.Server = &storage.Server{Database: database}
+	p.Server = &moduledb.Server{Database: database}
 	m := moduleWith(t, p)
 	require.NoError(t, m.db.Open(t.Context()))
 	defer func() { require.NoError(t, m.db.Close(t.Context())) }()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
@@ -20,11 +21,11 @@ import (
 // TestInterruptedHandlerSparesOtherWrites ends a handler's context in a statement, for which SQLite rolls back the whole transaction.
 func TestInterruptedHandlerSparesOtherWrites(t *testing.T) {
 	t.Parallel()
-	db, err := storage.New(storage.Params{Module: "till", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
+	db, err := moduledb.New(moduledb.Params{Module: "till", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
 		"00001_counts.sql": {Data: []byte("-- +goose Up\nCREATE TABLE counts (n INTEGER);")},
 	}})
 	require.NoError(t, err)
-	log, queries := eventlog.New(db), storage.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
+	log, queries := eventlog.New(db), moduledb.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
 	require.NoError(t, db.Open(t.Context()))
 	defer func() { require.NoError(t, db.Close(t.Context())) }()
 
@@ -72,11 +73,11 @@ func TestInterruptedHandlerSparesOtherWrites(t *testing.T) {
 func TestHangingStatementSparesAnEarlierHandler(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	store, err := storage.New(storage.Params{Module: "till", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
+	store, err := moduledb.New(moduledb.Params{Module: "till", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
 		"00001_counts.sql": {Data: []byte("-- +goose Up\nCREATE TABLE counts (n INTEGER);")},
 	}})
 	require.NoError(t, err)
-	inbox, db := eventlog.New(store).Ports().Inbox, storage.SQL(store)
+	inbox, db := eventlog.New(store).Ports().Inbox, moduledb.SQL(store)
 	require.NoError(t, store.Open(t.Context()))
 	defer func() { require.NoError(t, store.Close(t.Context())) }()
 

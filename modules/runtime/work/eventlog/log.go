@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"time"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/ownschema"
 	"holon/modules/runtime/db/pg/onlineindex"
 	"holon/modules/runtime/db/pg/periodic"
 	"holon/modules/runtime/db/sqlconn"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -36,7 +36,7 @@ type Log struct {
 }
 
 // New returns the log in a module's database. It must be called before db is opened.
-func New(db *storage.DB) *Log {
+func New(db *moduledb.DB) *Log {
 	attachMigrations(db, logTables.Migrations, "migrations")
 	d := &database{onPostgres: db.Shared(), qualify: ownschema.Qualifier(db), history: model.NoHistory{}, now: time.Now}
 	d.commitSQL.insertEvent = d.qualify(insertEventWithDeliveries)
@@ -67,13 +67,13 @@ func New(db *storage.DB) *Log {
 		timers:    &timerStore{db: d, ids: ids, hasTenants: db.Tenant() != ""},
 		staging:   &stagingStore{db: d, ids: ids, floor: staged, found: foundStaged},
 	}
-	d.Queries = storage.BindReadCommitted(db, l.prepareStatements)
+	d.Queries = moduledb.BindReadCommitted(db, l.prepareStatements)
 	return l
 }
 
 // attachMigrations adds the migrations in an embedded folder to db. db tracks their version under name, separately from the module's
 // own migrations.
-func attachMigrations(db *storage.DB, name, dir string) {
+func attachMigrations(db *moduledb.DB, name, dir string) {
 	migrations, err := fs.Sub(migrationFiles, dir)
 	if err != nil {
 		panic(err) // fs.Sub fails only for an invalid path, and the callers pass constants

@@ -11,9 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -40,22 +40,22 @@ type module struct {
 	model.ReconcilePort
 	model.InboxPort
 	model.TimerPort
-	db  *storage.DB
-	sql *storage.Queries[sqlconn.DBTX]
+	db  *moduledb.DB
+	sql *moduledb.Queries[sqlconn.DBTX]
 }
 
 func newModule(t require.TestingT, name, dir string) module {
-	p := storage.Params{Module: name, Dir: dir, Migrations: schema, Log: slog.New(slog.DiscardHandler)}
+	p := moduledb.Params{Module: name, Dir: dir, Migrations: schema, Log: slog.New(slog.DiscardHandler)}
 	return moduleWith(t, p)
 }
 
-func moduleWith(t require.TestingT, p storage.Params) module {
-	db, err := storage.New(p)
+func moduleWith(t require.TestingT, p moduledb.Params) module {
+	db, err := moduledb.New(p)
 	require.NoError(t, err)
 	raw := func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil }
 	log := eventlog.New(db)
 	ports := log.Ports()
-	return module{log, ports.Log, ports.Admin, ports.Poller, ports.CatchUp, ports.Reconcile, ports.Inbox, ports.Timers, db, storage.Bind(db, raw)}
+	return module{log, ports.Log, ports.Admin, ports.Poller, ports.CatchUp, ports.Reconcile, ports.Inbox, ports.Timers, db, moduledb.Bind(db, raw)}
 }
 
 // onBothEngines runs a test on SQLite and on PostgreSQL.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
@@ -25,7 +25,7 @@ type threeModules struct {
 	psql
 	address string
 	link    *postgrestest.Link
-	params  storage.Params
+	params  moduledb.Params
 	modules []module
 }
 

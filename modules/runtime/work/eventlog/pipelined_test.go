@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
@@ -23,7 +24,7 @@ func TestPipelinedHandlers(t *testing.T) {
 	t.Parallel()
 	link := postgrestest.StartLink(t, postgrestest.Database(t), 0)
 	m := openShared(t, databaseParams(t, "order", link.Address))
-	db := storage.SQL(m.db)
+	db := moduledb.SQL(m.db)
 	const size = 50
 	var batches int
 	// handleBatch returns the number of handler runs and of round trips.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
@@ -19,7 +19,7 @@ import (
 func TestTheFloorFollowsTheReceipts(t *testing.T) {
 	t.Parallel()
 	t.Run("file", func(t *testing.T) {
-		testFloor(t, storage.Params{Module: "order", Migrations: schema, Log: slog.New(slog.DiscardHandler)})
+		testFloor(t, moduledb.Params{Module: "order", Migrations: schema, Log: slog.New(slog.DiscardHandler)})
 	})
 	t.Run("server", func(t *testing.T) {
 		testenv.Slow(t)
@@ -27,7 +27,7 @@ func TestTheFloorFollowsTheReceipts(t *testing.T) {
 	})
 }
 
-func testFloor(t *testing.T, p storage.Params) {
+func testFloor(t *testing.T, p moduledb.Params) {
 	const day = 24 * time.Hour
 	p.Dir = t.TempDir()
 	ctx, m, began := t.Context(), moduleWith(t, p), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -16,10 +16,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/sqlconn"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/bus"
@@ -28,18 +28,18 @@ import (
 )
 
 // postgresParams returns the parameters for a module in a new PostgreSQL database.
-func postgresParams(t testing.TB, name string) storage.Params {
+func postgresParams(t testing.TB, name string) moduledb.Params {
 	t.Helper()
 	return databaseParams(t, name, postgrestest.Database(t))
 }
 
-func databaseParams(t testing.TB, name, address string) storage.Params {
+func databaseParams(t testing.TB, name, address string) moduledb.Params {
 	t.Helper()
 	database, err := postgres.Parse(address)
 	require.NoError(t, err)
 	_, err = postgres.Prepare(t.Context(), database, database, []string{name})
 	require.NoError(t, err)
-	return storage.Params{Module: name, Migrations: schema, Log: slog.New(slog.DiscardHandler), Server: &storage.Server{Database: database}}
+	return moduledb.Params{Module: name, Migrations: schema, Log: slog.New(slog.DiscardHandler), Server: &moduledb.Server{Database: database}}
 }
 
 // startCountingServer starts a server that counts the pages of statements. Parallel tests must not share it, because one's migrations
@@ -51,7 +51,7 @@ func startCountingServer(t testing.TB) *postgrestest.Server {
 
 // oneConnectionParams is databaseParams for a test that counts pages. The server adds its catalog lookups to a statement's pages, which
 // are about 100 on a new connection. A larger pool would open one whenever a statement coincides with a renewal of the node's lease.
-func oneConnectionParams(t testing.TB, name, address string) storage.Params {
+func oneConnectionParams(t testing.TB, name, address string) moduledb.Params {
 	t.Helper()
 	p := databaseParams(t, name, address)
 	p.Server.Database = p.Server.Database.WithConnections(1)
@@ -112,7 +112,7 @@ type relay struct {
 	out *delivery.Outbox
 }
 
-func startRelay(t *testing.T, p storage.Params, to sender, moreTopics ...contract.AnyTopic) relay {
+func startRelay(t *testing.T, p moduledb.Params, to sender, moreTopics ...contract.AnyTopic) relay {
 	t.Helper()
 	p.Dir = t.TempDir()
 	r := openRelay(t.Context(), t, p, to, moreTopics...)
@@ -121,7 +121,7 @@ func startRelay(t *testing.T, p storage.Params, to sender, moreTopics ...contrac
 	return r
 }
 
-func openRelay(ctx context.Context, t require.TestingT, p storage.Params, to sender, moreTopics ...contract.AnyTopic) relay {
+func openRelay(ctx context.Context, t require.TestingT, p moduledb.Params, to sender, moreTopics ...contract.AnyTopic) relay {
 	r, topics := relay{module: moduleWith(t, p)}, append([]contract.AnyTopic{wasCounted}, moreTopics...)
 	metrics, err := delivery.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)

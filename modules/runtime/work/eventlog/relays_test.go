@@ -21,10 +21,10 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/sqlconn"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -52,8 +52,8 @@ func runRelayProcess(text string) (err error) {
 	if err != nil {
 		return err
 	}
-	r := openRelay(context.Background(), panicT{}, storage.Params{Module: "order", Dir: job.Dir, Migrations: schema, Log: slog.New(slog.DiscardHandler),
-		Server: &storage.Server{Database: database}}, httpPublisher(job.To), wasStaged)
+	r := openRelay(context.Background(), panicT{}, moduledb.Params{Module: "order", Dir: job.Dir, Migrations: schema, Log: slog.New(slog.DiscardHandler),
+		Server: &moduledb.Server{Database: database}}, httpPublisher(job.To), wasStaged)
 	if _, err := io.Copy(io.Discard, os.Stdin); err != nil {
 		return err
 	}

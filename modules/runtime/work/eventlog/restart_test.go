@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/bus"
@@ -28,7 +28,7 @@ import (
 type restartingNode struct {
 	boot     string
 	registry *prometheus.Registry
-	params   map[string]storage.Params
+	params   map[string]moduledb.Params
 	local    *bus.Local
 	clock    *delivery.Clock
 	metrics  *delivery.Metrics
@@ -183,15 +183,15 @@ func TestModuleIsRestoredInARunningNode(t *testing.T) {
 	}
 }
 
-func sqliteParams(name string) storage.Params {
-	return storage.Params{Module: name, Migrations: schema, Log: slog.New(slog.DiscardHandler)}
+func sqliteParams(name string) moduledb.Params {
+	return moduledb.Params{Module: name, Migrations: schema, Log: slog.New(slog.DiscardHandler)}
 }
 
-func newRestarting(t *testing.T, boot string, order, billing storage.Params) *restartingNode {
+func newRestarting(t *testing.T, boot string, order, billing moduledb.Params) *restartingNode {
 	t.Helper()
 	order.Dir, billing.Dir = t.TempDir(), t.TempDir()
 	n := &restartingNode{
-		boot: boot, params: map[string]storage.Params{"order": order, "billing": billing}, local: bus.NewLocal(),
+		boot: boot, params: map[string]moduledb.Params{"order": order, "billing": billing}, local: bus.NewLocal(),
 		clock: delivery.NewClock(slog.New(slog.DiscardHandler)), registry: prometheus.NewPedanticRegistry(),
 	}
 	var err error

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/owntables"
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/write"
@@ -62,7 +63,7 @@ func (s *stagingStore) Stage(ctx context.Context, e *model.Event) error {
 	if _, err := s.db.Within(ctx); err != nil {
 		return err
 	}
-	err := storage.WithCommit(ctx, pgdriver.CommitStatement{SQL: s.db.commitSQL.insertStaged,
+	err := moduledb.WithCommit(ctx, pgdriver.CommitStatement{SQL: s.db.commitSQL.insertStaged,
 		Args: []any{cmp.Or(e.Timer, s.ids.next()), e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, e.Data}})
 	if err != nil {
 		return err

@@ -20,6 +20,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/errgroup"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -36,7 +37,7 @@ var wasStaged = contract.Topic[part]{Name: "order.staged", Schema: 1, Key: chang
 type application struct {
 	*sql.DB
 	address string
-	params  storage.Params
+	params  moduledb.Params
 	tenant  tenancy.Name
 }
 
@@ -159,7 +160,7 @@ func TestPublishInRefusals(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, events.DatabasePrefix("shop_").PublishIn(ctx, tx, fact))
 
-	tx, err = storage.SQL(openModule(t, t.TempDir()).db).BeginTx(ctx, nil)
+	tx, err = moduledb.SQL(openModule(t, t.TempDir()).db).BeginTx(ctx, nil)
 	require.NoError(t, err)
 	defer tx.Rollback()
 	require.ErrorContains(t, events.PublishIn(ctx, tx, fact), "needs PostgreSQL")

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/db/writeflag"
-	"holon/modules/storage"
 )
 
 // epochToConfirm is an SQL expression for a query whose rows must survive a failover. Pass its value to standbyConfirmer.confirm. It is
@@ -67,6 +67,6 @@ func commitAndReadEpoch(ctx context.Context, db *database) (epoch string, err er
 	read := pgdriver.CommitStatement{SQL: db.qualify(selectEpoch.postgres), Row: func(scan func(...any) error) error { return scan(&epoch) }}
 	// write.MarkFreeing selects READ COMMITTED, and allows the write on a full disk.
 	ctx = writeflag.Priority.Set(write.MarkFreeing(ctx))
-	err = db.Write(ctx, func(ctx context.Context, _ preparedStatements) error { return storage.WithCommit(ctx, read) })
+	err = db.Write(ctx, func(ctx context.Context, _ preparedStatements) error { return moduledb.WithCommit(ctx, read) })
 	return epoch, err
 }

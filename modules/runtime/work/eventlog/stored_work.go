@@ -4,14 +4,14 @@ import (
 	"context"
 	"fmt"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/work/storedwork"
-	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
 )
 
 // StoredWork returns the work in an event log, for a deploy. It serves the data of any module on the same engine as db. Module
 // authors do not need it.
-func StoredWork(db *storage.DB) storedwork.EventLog {
+func StoredWork(db *moduledb.DB) storedwork.EventLog {
 	return storedwork.EventLog{
 		Deliveries:  storedDeliveries{onPostgres: db.Shared()},
 		Staged:      storedStagedEvents{},

@@ -14,9 +14,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/bus"
@@ -37,7 +37,7 @@ type loneReplica struct {
 	logged      *storagetest.LogBuffer
 }
 
-func startLoneReplica(t *testing.T, p storage.Params, boot string, subscribers []contract.Subscriber) loneReplica {
+func startLoneReplica(t *testing.T, p moduledb.Params, boot string, subscribers []contract.Subscriber) loneReplica {
 	t.Helper()
 	log, logged := storagetest.BufferLogger()
 	r := loneReplica{module: openShared(t, p), local: bus.NewLocal(), subscribers: subscribers, logged: logged}
@@ -93,7 +93,7 @@ func (r loneReplica) runSubscribers(t *testing.T, refuse func(*message.Message) 
 func acceptAll(*message.Message) (verdict, reason string) { return "", "" }
 
 // holdLeaseWithoutEndMark keeps a lease with a name that no running relay has, and delivers nothing.
-func holdLeaseWithoutEndMark(t *testing.T, p storage.Params, subscribers []contract.Subscriber) {
+func holdLeaseWithoutEndMark(t *testing.T, p moduledb.Params, subscribers []contract.Subscriber) {
 	t.Helper()
 	name := "old"
 	for _, s := range subscribers {
@@ -136,15 +136,15 @@ func (m module) awaitAllDelivered(t *testing.T, within time.Duration) {
 func TestEventsFlowBesideAnUnequalReplica(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	type starter func(t *testing.T, p storage.Params, subscribers []contract.Subscriber)
-	var notJoined starter = func(t *testing.T, p storage.Params, subscribers []contract.Subscriber) {
+	type starter func(t *testing.T, p moduledb.Params, subscribers []contract.Subscriber)
+	var notJoined starter = func(t *testing.T, p moduledb.Params, subscribers []contract.Subscriber) {
 		openShared(t, p).awaitHeartbeats(t, 1) // the first replica's lease then says that it reaches the subscribers
 		r := startLoneReplica(t, p, "old", subscribers)
 		t.Cleanup(func() {
 			require.NotContains(t, r.logged.String(), "subscriber="+subscribers[0].Name, "the replica neither tries the subscriber nor warns of it")
 		})
 	}
-	var olderProgram starter = func(t *testing.T, p storage.Params, _ []contract.Subscriber) { startLoneReplica(t, p, "old", nil) }
+	var olderProgram starter = func(t *testing.T, p moduledb.Params, _ []contract.Subscriber) { startLoneReplica(t, p, "old", nil) }
 	for _, row := range []struct {
 		name       string
 		events     int
@@ -154,11 +154,11 @@ func TestEventsFlowBesideAnUnequalReplica(t *testing.T) {
 	}{
 		{name: "not joined", events: 100, startOther: notJoined},
 		{name: "older program", events: 40, startOther: olderProgram},
-		{name: "older program without a topic", events: 40, startOther: func(t *testing.T, p storage.Params, subscribers []contract.Subscriber) {
+		{name: "older program without a topic", events: 40, startOther: func(t *testing.T, p moduledb.Params, subscribers []contract.Subscriber) {
 			older, _ := handlersAndJobs(len(subscribers), "", wasCounted)
 			startLoneReplica(t, p, "old", older).runSubscribers(t, acceptAll)
 		}},
-		{name: "older flow", events: 40, startOther: func(t *testing.T, p storage.Params, subscribers []contract.Subscriber) {
+		{name: "older flow", events: 40, startOther: func(t *testing.T, p moduledb.Params, subscribers []contract.Subscriber) {
 			startLoneReplica(t, p, "old", subscribers).runSubscribers(t, func(*message.Message) (verdict, reason string) {
 				return "upgrade", "the run needs version 2"
 			})
@@ -239,7 +239,7 @@ func TestEachReplicaSaysWhyEventsWait(t *testing.T) {
 	})
 }
 
-func checkReasons(t *testing.T, p storage.Params, whileDraining string, others ...loneReplica) {
+func checkReasons(t *testing.T, p moduledb.Params, whileDraining string, others ...loneReplica) {
 	const absent, full, failing, removed = "invite.absent", "invite.full", "invite.failing", "invite.removed"
 	topics := []contract.AnyTopic{wasCounted} // no subscriber catches up on this topic, so each has only the deliveries that it gets here
 	running := []contract.Subscriber{{Name: full, Topics: topics}, {Name: failing, Topics: topics, Retry: []time.Duration{time.Hour}}}

@@ -5,8 +5,8 @@ import (
 	"database/sql"
 	"time"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/write"
-	"holon/modules/storage"
 )
 
 const (
@@ -19,13 +19,13 @@ const (
 // On SQLite, a restore changes the store's ID. On PostgreSQL, it changes the transaction that has written each row. Rewriting a table does so
 // too, so there are two witnesses: rows in different tables that are never updated. Only a restore changes both.
 type origin struct {
-	db  *storage.DB
+	db  *moduledb.DB
 	sql *sql.DB
 	// restoredAtSQL is an expression for the result restoredAt of table.get, with the store's ID as $3.
 	restoredAtSQL, lockSQL, updateSQL string
 }
 
-func newOrigin(db *storage.DB, handle *sql.DB, own func(string) string) origin {
+func newOrigin(db *moduledb.DB, handle *sql.DB, own func(string) string) origin {
 	rowID := `''`
 	markerID := `''`
 	if db.Shared() {

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/runtime/calls/keyscope"
@@ -70,7 +70,7 @@ type TestHooks struct {
 
 // Params are the arguments of NewStore.
 type Params struct {
-	DB       *storage.DB
+	DB       *moduledb.DB
 	Outbox   *delivery.Outbox
 	Delivery model.Settings
 	// Now is the node's clock, in UTC.

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"time"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/db/writeflag"
@@ -28,7 +29,7 @@ var errChanged = errors.New("the run has changed")
 
 // table reads and writes the rows of runs. A statement joins the transaction of its context.
 type table struct {
-	db  *storage.DB
+	db  *moduledb.DB
 	sql *sql.DB
 	// own turns a statement with table names in braces into one of holon's own.
 	own    func(string) string
@@ -39,10 +40,10 @@ type table struct {
 	selectSQL, lockSQL, insertSQL, updateSQL, insertPageSQL string
 }
 
-func newTable(db *storage.DB, now func() time.Time) *table {
+func newTable(db *moduledb.DB, now func() time.Time) *table {
 	migrations, _ := fs.Sub(migrationFiles, "migrations") // Sub fails only for an invalid name
 	db.Attach(Tables().Migrations, migrations)
-	t := &table{db: db, sql: storage.SQL(db), own: db.Unopened(db.Module()).OwnStatement, now: now}
+	t := &table{db: db, sql: moduledb.SQL(db), own: db.Unopened(db.Module()).OwnStatement, now: now}
 	t.origin = newOrigin(db, t.sql, t.own)
 	t.pages = newPageReader(t.sql, t.own)
 	t.selectSQL = t.own(`SELECT ` + columns + `, ` + t.origin.restoredAtSQL + ` FROM {holon_flow_runs} WHERE key = $1 AND flow = $2`)

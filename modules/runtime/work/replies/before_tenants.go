@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"time"
 
-	"holon/modules/storage"
+	"holon/modules/runtime/db/moduledb"
 	"holon/transport/contract"
 	"holon/transport/runtime/tenancy"
 )
@@ -19,7 +19,7 @@ const countEarlierClaimsSQL = `SELECT count(*) FROM {stored_replies} WHERE subje
 // rowsBeforeTenants finds the replies and claims that a module has stored before it declared tenants. A deploy cannot give them their
 // tenants' subjects, because a reply has only a hash of its context values. So each request with a key looks for them, until all have expired.
 type rowsBeforeTenants struct {
-	db             *storage.DB
+	db             *moduledb.DB
 	countClaimsSQL string
 	history        History
 	now            time.Time
@@ -58,7 +58,7 @@ func (b rowsBeforeTenants) checkNoClaim(ctx context.Context, subject, operation,
 		return nil
 	}
 	var claims int
-	row := storage.SQL(b.db).QueryRowContext(ctx, b.countClaimsSQL, tenancy.PlainKey(subject), operation, b.now.Add(-TTL).UnixMicro(), call, kind, fingerprint)
+	row := moduledb.SQL(b.db).QueryRowContext(ctx, b.countClaimsSQL, tenancy.PlainKey(subject), operation, b.now.Add(-TTL).UnixMicro(), call, kind, fingerprint)
 	err := row.Scan(&claims)
 	if err == nil && claims > 0 {
 		return errKeyClaimed

@@ -18,8 +18,8 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.uber.org/goleak"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/owntables"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/status"
@@ -41,9 +41,9 @@ type fixture struct {
 func newFixture(t testing.TB) *fixture {
 	t.Helper()
 	migrations := fstest.MapFS{"1_sales.sql": {Data: []byte("-- +goose Up\nCREATE TABLE sales (price double precision);")}}
-	db, err := storage.New(storage.Params{Module: "till", Dir: t.TempDir(), Migrations: migrations, Log: slog.New(slog.DiscardHandler)})
+	db, err := moduledb.New(moduledb.Params{Module: "till", Dir: t.TempDir(), Migrations: migrations, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
-	f := &fixture{t: t, db: storage.SQL(db), at: time.Now()}
+	f := &fixture{t: t, db: moduledb.SQL(db), at: time.Now()}
 	f.Store = New(db, slog.New(slog.NewTextHandler(&f.log, nil)))
 	f.now = func() time.Time { return f.at }
 	require.NoError(t, db.Open(t.Context()))

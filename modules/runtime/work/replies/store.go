@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/ownschema"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/write"
@@ -32,8 +33,8 @@ var migrationFiles embed.FS
 
 // Store holds a module's replies by idempotency key, in the module's database.
 type Store struct {
-	queries *storage.Queries[statements]
-	db      *storage.DB
+	queries *moduledb.Queries[statements]
+	db      *moduledb.DB
 	// These are the constants of the same names, for the store's table.
 	findSQL, putSQL, claimSQL, countClaimsSQL, countEarlierClaimsSQL string
 	// readDurable runs a read that sees only data that will survive a failover of the database.
@@ -78,14 +79,14 @@ const (
 )
 
 // New adds the table of replies to a database that is not open yet, and returns its Store.
-func New(db *storage.DB, log *slog.Logger) *Store {
+func New(db *moduledb.DB, log *slog.Logger) *Store {
 	migrations, _ := fs.Sub(migrationFiles, "migrations") // Sub fails only for an invalid name
 	db.Attach(Tables().Migrations, migrations)
 	return NewOnTable(db, defaultTable, log)
 }
 
 // NewOnTable is like [New], for a module whose own migrations have created a table with the first six columns of stored_replies.
-func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
+func NewOnTable(db *moduledb.DB, table string, log *slog.Logger) *Store {
 	qualify := ownschema.Qualifier(db)
 	forTable := func(text string) string {
 		if table != defaultTable { // the module's search path finds a table of the module, even in an adopted schema
@@ -99,7 +100,7 @@ func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 		find = strings.Replace(findSQL, "hashes", "NULL", 1)
 		put = putWithoutHashesSQL
 	}
-	queries := storage.Bind(db, func(ctx context.Context, c sqlconn.DBTX) (q statements, err error) {
+	queries := moduledb.Bind(db, func(ctx context.Context, c sqlconn.DBTX) (q statements, err error) {
 		for text, into := range map[string]**sql.Stmt{find: &q.find, removeExpiredSQL: &q.removeExpired} {
 			if *into, err = c.PrepareContext(ctx, forTable(text)); err != nil { //nolint:sqlclosecheck // db closes them
 				break
@@ -150,7 +151,7 @@ func (s *Store) put(ctx context.Context, subject, operation string, once contrac
 		args = append(args, hashes.Column(createdAt.UnixMicro()))
 	}
 	args = append(args, now.Add(-TTL).UnixMicro())
-	err = storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, args...)
+	err = storage.ExecOne(ctx, moduledb.SQL(s.db), errDuplicateKey, s.putSQL, args...)
 	if err != nil || s.skipsClaims || len(fingerprint) == 0 {
 		return err
 	}
@@ -165,7 +166,7 @@ func (s *Store) put(ctx context.Context, subject, operation string, once contrac
 // freeSubject returns the subject under which r stores its reply. It reads in the transaction of ctx, and fails with errDuplicateKey if it
 // finds a reply.
 func (s *Store) freeSubject(ctx context.Context, r request, subject, operation, key string) (string, error) {
-	find := s.newRowFinder(operation, key, func(args ...any) *sql.Row { return storage.SQL(s.db).QueryRowContext(ctx, s.findSQL, args...) })
+	find := s.newRowFinder(operation, key, func(args ...any) *sql.Row { return moduledb.SQL(s.db).QueryRowContext(ctx, s.findSQL, args...) })
 	_, err := s.beforeTenants().findReply(ctx, r, find)
 	if errors.Is(err, sql.ErrNoRows) && !r.isOfUser { // a user has one subject, so the insert finds an earlier reply
 		_, subject, err = r.findOwnReply(subject, find)
@@ -214,7 +215,7 @@ func (s *Store) SkipClaims() { s.skipsClaims = true }
 //
 // A claim's subject is the idempotency key, after a prefix that no user or module has. Its key is the hash of the call.
 func (s *Store) claim(ctx context.Context, operation, key, call string, r request) error {
-	db := storage.SQL(s.db)
+	db := moduledb.SQL(s.db)
 	subject, err := s.db.Tenant().Key(ctx, "a keyed request", "module::"+key)
 	if err != nil {
 		return err

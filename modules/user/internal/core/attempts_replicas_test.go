@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/store"
@@ -28,8 +28,8 @@ func openReplicaStores(t *testing.T, n int) (stores []core.Stores) {
 	_, err = postgres.Prepare(t.Context(), database, database, []string{"user"})
 	require.NoError(t, err)
 	for range n {
-		db, err := storage.New(storage.Params{
-			Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: slog.New(slog.DiscardHandler), Server: &storage.Server{Database: database},
+		db, err := moduledb.New(moduledb.Params{
+			Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: slog.New(slog.DiscardHandler), Server: &moduledb.Server{Database: database},
 		})
 		require.NoError(t, err)
 		eventlog.New(db) // a migration reads its tables

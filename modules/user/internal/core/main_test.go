@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/store"
 	"holon/transport/contract"
@@ -39,7 +39,7 @@ func (c *clock) pass(d time.Duration) {
 // openStore opens the module's real store in a folder of its own.
 func openStore(t testing.TB) core.Stores {
 	t.Helper()
-	db, err := storage.New(storage.Params{
+	db, err := moduledb.New(moduledb.Params{
 		Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	eventlog.New(db) // a migration reads its tables

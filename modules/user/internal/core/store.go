@@ -18,10 +18,10 @@ var (
 // Store runs functions on the module's database. Each function receives an R, such as AccountTables or OrderRows, with which it reads
 // and writes the tables that it needs.
 //
-// Package store implements Store by embedding the adapter storage.Rows. A call of Update goes through storage.Rows.Update to
-// storage.Queries.Write, which runs the transaction.
+// Package store implements Store by embedding the adapter moduledb.Rows. A call of Update goes through moduledb.Rows.Update to
+// moduledb.Queries.Write, which runs the transaction.
 //
-// Despite its name, storage.Rows is unrelated to this package's interfaces such as OrderRows. Those interfaces list the operations on
+// Despite its name, moduledb.Rows is unrelated to this package's interfaces such as OrderRows. Those interfaces list the operations on
 // a table, and package store implements them with SQL.
 type Store[R any] interface {
 	// View runs a function that only reads. There is no transaction around its queries.

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links"
@@ -66,20 +66,20 @@ type replica struct {
 	core    *core.Core
 	store   core.Stores
 	worker  *links.Worker
-	sql     *storage.Queries[sqlconn.DBTX]
+	sql     *moduledb.Queries[sqlconn.DBTX]
 	metrics *prometheus.Registry
 }
 
 // start returns a replica on SQLite.
 func start(t *testing.T, s links.Settings) *replica { return (&testEnv{t: t}).replica(s, nil) }
 
-func (w *testEnv) replica(s links.Settings, server *storage.Server) *replica {
+func (w *testEnv) replica(s links.Settings, server *moduledb.Server) *replica {
 	t, log := w.t, slog.New(slog.DiscardHandler)
-	db, err := storage.New(storage.Params{Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: log, Server: server, Twice: true})
+	db, err := moduledb.New(moduledb.Params{Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: log, Server: server, Twice: true})
 	require.NoError(t, err)
 	eventlog.New(db) // a migration reads its tables
 	r := &replica{testEnv: w, metrics: prometheus.NewRegistry(), store: store.New(db)}
-	r.sql = storage.Bind(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
+	r.sql = moduledb.Bind(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 	s.ResetTTL, s.VerifyTTL, s.SendTimeout, s.MailsPerIP = 10*time.Minute, 24*time.Hour, 30*time.Second, cmp.Or(s.MailsPerIP, 30)
 	queue, err := links.NewQueue(db, s, log, r.metrics, w.now)
 	require.NoError(t, err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/modules/user"
@@ -42,7 +43,7 @@ type Settings struct {
 // change. Queue implements core.MailQueue.
 type Queue struct {
 	settings Settings
-	queries  *storage.Queries[*db.Queries]
+	queries  *moduledb.Queries[*db.Queries]
 	log      *slog.Logger
 	metrics  *mailMetrics
 	now      func() time.Time
@@ -52,9 +53,9 @@ type Queue struct {
 }
 
 // NewQueue returns a mail queue that is stored in d. Call it before the database is opened.
-func NewQueue(d *storage.DB, s Settings, log *slog.Logger, r prometheus.Registerer, now func() time.Time) (*Queue, error) {
+func NewQueue(d *moduledb.DB, s Settings, log *slog.Logger, r prometheus.Registerer, now func() time.Time) (*Queue, error) {
 	m, err := newMetrics(r)
-	queries := storage.Bind(d, func(_ context.Context, c sqlconn.DBTX) (*db.Queries, error) { return db.New(c), nil })
+	queries := moduledb.Bind(d, func(_ context.Context, c sqlconn.DBTX) (*db.Queries, error) { return db.New(c), nil })
 	return &Queue{settings: s, queries: queries, log: log, metrics: m, now: now}, err
 }
 

@@ -10,10 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/sqlconn"
-	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/links"
 	"holon/transport/runtime/testkit/testenv"
@@ -185,7 +185,7 @@ func TestReplicas(t *testing.T) {
 	w := &testEnv{t: t}
 	var all []*replica
 	for range 3 {
-		all = append(all, w.replica(links.Settings{}, &storage.Server{Database: database}))
+		all = append(all, w.replica(links.Settings{}, &moduledb.Server{Database: database}))
 	}
 	// together runs n calls at once, spread over the replicas, and counts their outcomes.
 	together := func(n int, call func(*replica) error) map[string]int {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/storage"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/store/db"
@@ -15,7 +16,7 @@ import (
 // cache.
 type accountRows struct {
 	q     *db.Queries
-	cache *storage.Cache[core.Account]
+	cache *moduledb.Cache[core.Account]
 }
 
 func (r *accountRows) ByID(ctx context.Context, id string) (core.Account, error) {

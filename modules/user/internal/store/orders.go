@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"holon/modules/order"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/storage"
 	"holon/modules/user/internal/core"
@@ -23,7 +24,7 @@ type orderRows struct {
 	q, oneRow *db.Queries
 	// accountCache holds recently read accounts. An account includes its order totals, so the cache must be notified when those totals
 	// change.
-	accountCache *storage.Cache[core.Account]
+	accountCache *moduledb.Cache[core.Account]
 	pending      *storage.Tally[*pendingOrders]
 	// postgres runs the statements that only PostgreSQL understands. It is nil on SQLite.
 	postgres sqlconn.DBTX

@@ -15,6 +15,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/write"
 	"holon/modules/storage"
@@ -32,9 +33,9 @@ var Migrations, _ = fs.Sub(migrationFiles, "migrations") // Sub fails only for a
 const accountCacheSize = 10_000
 
 // New returns the module's stores, which keep their data in d. Call it before the database is opened.
-func New(d *storage.DB) core.Stores {
+func New(d *moduledb.DB) core.Stores {
 	b := &databaseQueries{isPostgres: d.Shared()}
-	cache := storage.NewCache[core.Account](d, accountCacheSize)
+	cache := moduledb.NewCache[core.Account](d, accountCacheSize)
 	newPending := func() *pendingOrders { return &pendingOrders{totals: make(pendingTotalChanges)} }
 	tally := storage.NewTally(newPending, func(ctx context.Context, pending *pendingOrders) error {
 		t, err := b.queries.Within(ctx)
@@ -51,11 +52,11 @@ func New(d *storage.DB) core.Stores {
 		t := &tables{q: q, conn: c, accounts: &accountRows{q, cache}, orders: &orderRows{q: q, oneRow: q, accountCache: cache, pending: tally}}
 		if d.Shared() {
 			t.orders.postgres = c
-			t.orders.oneRow = db.New(storage.OneRow(storage.SQL(d), core.ErrNotFound))
+			t.orders.oneRow = db.New(storage.OneRow(moduledb.SQL(d), core.ErrNotFound))
 		}
 		return t, err
 	}
-	b.queries = storage.Bind(d, prepare)
+	b.queries = moduledb.Bind(d, prepare)
 	return core.Stores{
 		Accounts: newStore(b, func(t *tables) core.AccountTables {
 			return core.AccountTables{Accounts: t.accounts, Sessions: sessionRows{t.q}, Revocations: revocationRows{t.q}, SigningKeys: signingKeyRows{t.q}}
@@ -84,20 +85,20 @@ type tables struct {
 
 // databaseQueries holds the prepared queries of the module's database. Every core.Store of the module uses the same queries.
 type databaseQueries struct {
-	queries    *storage.Queries[*tables]
+	queries    *moduledb.Queries[*tables]
 	isPostgres bool
 }
 
 // tableStore implements core.Store, which runs reads and transactions on one group of tables. View, Update and Join come from the
-// embedded storage.Rows, which calls storage.Queries.
+// embedded moduledb.Rows, which calls moduledb.Queries.
 type tableStore[R any] struct {
-	*storage.Rows[*tables, R]
+	*moduledb.Rows[*tables, R]
 	isPostgres bool
 }
 
 // newStore returns a core.Store for one group of tables. selectTables selects that group from all tables.
 func newStore[R any](b *databaseQueries, selectTables func(*tables) R) core.Store[R] {
-	return tableStore[R]{storage.As(b.queries, selectTables), b.isPostgres}
+	return tableStore[R]{moduledb.As(b.queries, selectTables), b.isPostgres}
 }
 
 // UpdateToFreeSpace runs a transaction that frees space, so on SQLite it may use the reserve that is kept for a nearly full disk. On

@@ -17,13 +17,13 @@ import (
 	"holon/modules"
 	"holon/modules/modulestest"
 	"holon/modules/runtime/db/dbcopy"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/owntables"
 	"holon/modules/runtime/db/owntables/catalog"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/storage/schedule"
 	"holon/modules/storage/steps"
@@ -58,7 +58,7 @@ func moduleWithEveryFeature() modules.Module {
 // place is where a module's data is. server is nil for SQLite.
 type place struct {
 	dir    string
-	server *storage.Server
+	server *moduledb.Server
 }
 
 func newPlace(t *testing.T, engine owntables.Engines) place {
@@ -67,7 +67,7 @@ func newPlace(t *testing.T, engine owntables.Engines) place {
 	if engine == owntables.Postgres {
 		database, err := postgres.Parse(postgrestest.Database(t))
 		require.NoError(t, err)
-		p.server = &storage.Server{Database: database, Writers: 1}
+		p.server = &moduledb.Server{Database: database, Writers: 1}
 	}
 	return p
 }
@@ -87,7 +87,7 @@ func onBothEngines(t *testing.T, test func(*testing.T, owntables.Engines, place)
 
 // wire returns a node with one module, whose database is not open yet.
 func (p place) wire(m modules.Module, log *slog.Logger) (host *kernel.Host, err error) {
-	node := modules.Node{Name: "n1", Boot: "boot", DataDir: p.dir, Dir: p.dir, Server: func(string) *storage.Server { return p.server }}
+	node := modules.Node{Name: "n1", Boot: "boot", DataDir: p.dir, Dir: p.dir, Server: func(string) *moduledb.Server { return p.server }}
 	registry := func() prometheus.Registerer { return prometheus.NewRegistry() }
 	placement := kernel.Placement{All: kernel.OpenAll(m), Placed: []string{m.Name}, Delivery: model.DefaultSettings()}
 	err = placement.Wire(log, wiring.Populate(&host), wiring.ExportValues(node), wiring.Export(registry))
@@ -100,7 +100,7 @@ func (p place) open(t *testing.T, m modules.Module, use func(*sql.DB)) (string, 
 	var log bytes.Buffer
 	host, err := p.wire(m, slog.New(slog.NewTextHandler(&log, nil)))
 	require.NoError(t, err)
-	pool := storage.SQL(host.Stores()[0])
+	pool := moduledb.SQL(host.Stores()[0])
 	err = host.OpenStores(t.Context())
 	if err == nil && use != nil {
 		use(pool)
@@ -191,7 +191,7 @@ func TestCopyFollowsTheDeclarations(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	copier, err := dbcopy.NewCopier(dbcopy.Params{DataDir: p.dir, Server: p.server.Database, Store: func(_, dir string, server *storage.Server) (*storage.DB, error) {
+	copier, err := dbcopy.NewCopier(dbcopy.Params{DataDir: p.dir, Server: p.server.Database, Store: func(_, dir string, server *moduledb.Server) (*moduledb.DB, error) {
 		host, err := place{dir, server}.wire(moduleWithEveryFeature(), slog.New(slog.DiscardHandler))
 		if err != nil {
 			return nil, err

@@ -31,7 +31,7 @@ type Index struct {
 	Replaces string
 }
 
-// Source is implemented by the connection for reads that storage.BindReadCommitted passes to its function on PostgreSQL.
+// Source is implemented by the connection for reads that moduledb.BindReadCommitted passes to its function on PostgreSQL.
 type Source interface{ IndexBuilder() Builder }
 
 // Builder builds indexes in one schema.

@@ -45,7 +45,7 @@ type Query struct {
 	WaitsForStandby bool
 }
 
-// Combiner is implemented by the connection for reads that storage.BindReadCommitted passes to its function on PostgreSQL.
+// Combiner is implemented by the connection for reads that moduledb.BindReadCommitted passes to its function on PostgreSQL.
 type Combiner interface {
 	// Combine calls [Combine] for the module.
 	Combine(context.Context, Query) bool

@@ -1,7 +1,7 @@
 // Package pgdriver is holon's database/sql driver for PostgreSQL, built on pgx's connections. It is machinery of package storage, and
 // module authors do not use it directly.
 //
-// Storage has three drivers, which are layers. Package sqldriver, on top, routes the statements of storage.SQL to a module's readers
+// Storage has three drivers, which are layers. Package sqldriver, on top, routes the statements of moduledb.SQL to a module's readers
 // or writer. Those use this package on PostgreSQL. On SQLite they use SQLite's own driver, which package portable may wrap.
 //
 // This driver differs from pgx's own in three ways:

@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 	"holon/transport/status"
 )
 
@@ -34,15 +34,15 @@ CREATE POLICY own_rows ON invoices USING (tenant = current_setting('app.tenant')
 ALTER VIEW totals SET (security_invoker = true);
 INSERT INTO invoices (number, tenant) VALUES ('1001', 'a');`
 
-func open(t *testing.T, isTesting bool) (*storage.DB, *storage.Queries[sqlconn.DBTX]) {
+func open(t *testing.T, isTesting bool) (*moduledb.DB, *moduledb.Queries[sqlconn.DBTX]) {
 	t.Helper()
 	p := storagetest.Params(t.TempDir())
 	p.Migrations = fstest.MapFS{"1_schema.sql": {Data: []byte(schema)}}
 	p.Tenant = "tenant"
 	p.Testing = isTesting
-	db, err := storage.New(p)
+	db, err := moduledb.New(p)
 	require.NoError(t, err)
-	queries := storage.Bind(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
+	queries := moduledb.Bind(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.Background())) })
 	return db, queries
@@ -102,7 +102,7 @@ func TestMissingFilters(t *testing.T) {
 			args = append(args, "a")
 		}
 		before := len(db.FilterWarnings())
-		_, err := storage.SQL(db).ExecContext(storagetest.As(t, "a"), statement, args...)
+		_, err := moduledb.SQL(db).ExecContext(storagetest.As(t, "a"), statement, args...)
 		require.NoError(t, err, statement)
 		var got string
 		if warnings := db.FilterWarnings(); len(warnings) > before {
@@ -118,7 +118,7 @@ func TestMissingFilters(t *testing.T) {
 func TestStatementWithoutTenant(t *testing.T) {
 	t.Parallel()
 	db, queries := open(t, false)
-	handle := storage.SQL(db)
+	handle := moduledb.SQL(db)
 	errNoTenant := status.New(status.Internal, "no_tenant", "")
 	for _, statement := range []string{`SELECT count(*) FROM totals`, `INSERT INTO tags VALUES ('x', 'red', 'a')`, `DELETE FROM limits`} {
 		_, err := handle.ExecContext(t.Context(), statement)
@@ -139,7 +139,7 @@ func TestStatementWithoutTenant(t *testing.T) {
 func TestCacheKeepsTenantsApart(t *testing.T) {
 	t.Parallel()
 	db, _ := open(t, false)
-	cache := storage.NewCache[string](db, 10)
+	cache := moduledb.NewCache[string](db, 10)
 	loads := 0
 	load := func(ctx context.Context, _ string) (string, error) {
 		loads++

@@ -17,11 +17,11 @@ import (
 
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage"
 	"holon/transport/runtime/formats"
 )
 
@@ -29,17 +29,17 @@ var schema = fstest.MapFS{"00001_rows.sql": {Data: []byte("-- +goose Up\nCREATE 
 
 // Store is a module's real SQLite database, with an event log and a table named rows.
 type Store struct {
-	db  *storage.DB
-	sql *storage.Queries[sqlconn.DBTX]
+	db  *moduledb.DB
+	sql *moduledb.Queries[sqlconn.DBTX]
 }
 
 // NewStore opens an empty store, which is closed when the test ends.
 func NewStore(t testing.TB, module string) *Store {
 	t.Helper()
-	db, err := storage.New(storage.Params{Module: module, Dir: t.TempDir(), Migrations: schema, Log: slog.New(slog.DiscardHandler)})
+	db, err := moduledb.New(moduledb.Params{Module: module, Dir: t.TempDir(), Migrations: schema, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	eventlog.New(db)
-	s := &Store{db: db, sql: storage.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })}
+	s := &Store{db: db, sql: moduledb.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })}
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	return s

@@ -1,4 +1,4 @@
-package storage
+package moduledb
 
 // CachedKeys returns the number of entries in k.
 func CachedKeys[V any](k *Cache[V]) int {

@@ -1,4 +1,4 @@
-package storage_test
+package moduledb_test
 
 import (
 	"context"
@@ -10,22 +10,22 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
-	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
 
 // counts is a cache of notes whose body is a number, by id.
 type counts struct {
 	storagetest.Store
-	known *storage.Cache[int]
+	known *moduledb.Cache[int]
 	loads atomic.Int64
 }
 
-func newCounts(t *testing.T, p storage.Params, remembered int) *counts {
+func newCounts(t *testing.T, p moduledb.Params, remembered int) *counts {
 	t.Helper()
 	s := storagetest.OpenStore(t, p)
-	return &counts{Store: s, known: storage.NewCache[int](s.DB, remembered)}
+	return &counts{Store: s, known: moduledb.NewCache[int](s.DB, remembered)}
 }
 
 func (c *counts) set(ctx context.Context, id string, n int, end error) error {
@@ -73,14 +73,14 @@ func TestCacheIsBounded(t *testing.T) {
 	for n := range 50 {
 		require.NoError(t, c.set(t.Context(), strconv.Itoa(n), n, nil))
 	}
-	require.LessOrEqual(t, storage.CachedKeys(c.known), 10)
+	require.LessOrEqual(t, moduledb.CachedKeys(c.known), 10)
 }
 
 // TestCacheMatchesTheDatabase reads while writers change the same keys and roll back every second change. There are more keys than the
 // cache holds.
 func TestCacheMatchesTheDatabase(t *testing.T) {
 	testenv.Deep(t)
-	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		c := newCounts(t, p, 2)
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {
