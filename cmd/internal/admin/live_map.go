@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/terminal"
-	"holon/modules/storage/schedule"
+	"holon/modules/runtime/work/scheduler"
 )
 
 // CountersRequest requests a node's traffic counters. It has no parameters.
@@ -51,7 +51,7 @@ type FailedSchedule struct {
 const maxScheduleReasonLength = 200
 
 // NewFailedSchedule describes a failed run. It keeps only the first line of the error, because a panic includes its stack.
-func NewFailedSchedule(s schedule.State) FailedSchedule {
+func NewFailedSchedule(s scheduler.State) FailedSchedule {
 	reason, _, _ := strings.Cut(s.Fault, "\n")
 	return FailedSchedule{Name: s.Name, At: s.Ended, Reason: terminal.TruncateToWidth(reason, maxScheduleReasonLength)}
 }

@@ -3,7 +3,7 @@ package admin
 import (
 	"time"
 
-	"holon/modules/storage/schedule"
+	"holon/modules/runtime/work/scheduler"
 	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
 )
@@ -27,7 +27,7 @@ const RestartTimeout = 10 * time.Minute
 
 // ScheduleList is the reply of GET /schedules.
 type ScheduleList struct {
-	Items []schedule.State `json:"items"`
+	Items []scheduler.State `json:"items"`
 }
 
 // RunScheduleRequest is the body of POST /schedules/run, which runs a schedule now.

@@ -6,7 +6,7 @@ import (
 	"holon/modules/gateway"
 	"holon/modules/registry"
 	"holon/modules/runtime/kernel"
-	"holon/modules/storage/schedule"
+	"holon/modules/runtime/work/scheduler"
 	"holon/transport/web"
 )
 
@@ -96,8 +96,8 @@ type ModuleStatus struct {
 	Problems []string     `json:"why,omitempty"`
 	Store    *StoreStatus `json:"store,omitempty"`
 	// Schedules lists the module's schedules. Timers is nil if the module has no pending timer.
-	Schedules []schedule.State `json:"schedules,omitempty"`
-	Timers    *TimerStatus     `json:"later,omitempty"`
+	Schedules []scheduler.State `json:"schedules,omitempty"`
+	Timers    *TimerStatus      `json:"later,omitempty"`
 }
 
 // TimerStatus has the number of a module's pending timers, and when the next one is due. The count stops at delivery.MaxTimersCounted.

@@ -20,7 +20,7 @@ import (
 	"holon/modules/runtime/messaging/inlets"
 	"holon/modules/runtime/messaging/watching"
 	"holon/modules/runtime/work/flow"
-	"holon/modules/storage/schedule"
+	"holon/modules/runtime/work/scheduler"
 	"holon/transport/rpc"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/bus"
@@ -274,22 +274,22 @@ func (h *Host) Stores() []*moduledb.DB { return h.runs.modulesOnNode().stores() 
 func (h *Host) Events() *delivery.Admin { return h.runs.eventAdmin() }
 
 // Schedules returns the states of the schedules on this node, sorted by name. It omits those of stopped modules.
-func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
-	all := []schedule.State{}
-	for _, scheduler := range activeRunners[*schedule.Scheduler](h.runs) {
+func (h *Host) Schedules(ctx context.Context) ([]scheduler.State, error) {
+	all := []scheduler.State{}
+	for _, scheduler := range activeRunners[*scheduler.Scheduler](h.runs) {
 		states, err := scheduler.States(ctx)
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, states...)
 	}
-	slices.SortFunc(all, func(a, b schedule.State) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(all, func(a, b scheduler.State) int { return strings.Compare(a.Name, b.Name) })
 	return all, nil
 }
 
 // FailedSchedules returns the schedules that this node runs and whose last finished run failed. Unlike Schedules, it reads only memory.
-func (h *Host) FailedSchedules() (failed []schedule.State) {
-	for _, scheduler := range activeRunners[*schedule.Scheduler](h.runs) {
+func (h *Host) FailedSchedules() (failed []scheduler.State) {
+	for _, scheduler := range activeRunners[*scheduler.Scheduler](h.runs) {
 		failed = append(failed, scheduler.Failed()...)
 	}
 	return failed
@@ -297,7 +297,7 @@ func (h *Host) FailedSchedules() (failed []schedule.State) {
 
 // RunSchedule triggers the named schedule now. It reports whether this node has such a schedule.
 func (h *Host) RunSchedule(name string) bool {
-	return slices.ContainsFunc(activeRunners[*schedule.Scheduler](h.runs), func(s *schedule.Scheduler) bool { return s.Run(name) })
+	return slices.ContainsFunc(activeRunners[*scheduler.Scheduler](h.runs), func(s *scheduler.Scheduler) bool { return s.Run(name) })
 }
 
 // Flows returns an operator's access to the runs of flows on this node. Do not keep the result, because it omits stopped modules.

@@ -19,6 +19,7 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/runtime/work/replies"
+	"holon/modules/runtime/work/scheduler"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/storage/schedule"
@@ -46,7 +47,7 @@ var (
 		}))
 	Watchers  = newListKind[delivery.Watcher]("modules.Watch", wiring.ProvideToGroup("receivers", newWatchReceiver))
 	Schedules = newListKind[schedule.Schedule]("modules.Schedules", wiring.Provide(newScheduler),
-		wiring.ProvideToGroup("runners", func(name enclosingModuleName, scheduler *schedule.Scheduler) moduleRunner {
+		wiring.ProvideToGroup("runners", func(name enclosingModuleName, scheduler *scheduler.Scheduler) moduleRunner {
 			return moduleRunner{module: string(name), Runner: scheduler}
 		}))
 	StateProviders = wiring.NewKind("modules.ProvideState", joinStateProviders, func(constructor any) fx.Option {
@@ -106,8 +107,8 @@ func joinStateProviders(a, b events.StateProvider) events.StateProvider {
 // module's own code takes the database.
 type recordsDB struct{ *moduledb.DB }
 
-func newScheduler(db recordsDB, releases *release.Store, list []schedule.Schedule, c *ScheduleClock, log *slog.Logger) (*schedule.Scheduler, error) {
-	scheduler, err := schedule.New(db.DB, list, log, c.Now)
+func newScheduler(db recordsDB, releases *release.Store, list []schedule.Schedule, c *ScheduleClock, log *slog.Logger) (*scheduler.Scheduler, error) {
+	scheduler, err := scheduler.New(db.DB, list, log, c.Now)
 	if err == nil {
 		releases.AddSchedules(scheduler, list)
 	}

@@ -11,7 +11,7 @@ import (
 	"holon/modules/runtime/kernel/runmetrics"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/outlets"
-	"holon/modules/storage/schedule"
+	"holon/modules/runtime/work/scheduler"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/runtime/encoding/shape"
@@ -139,7 +139,7 @@ func (run *moduleRun) start(ctx context.Context) error {
 	for _, s := range run.Releases {
 		runners = append(runners, moduleRunner{run.name, &s.Takeover})
 	}
-	if i := slices.IndexFunc(runners, func(r moduleRunner) bool { _, ok := r.Runner.(*schedule.Scheduler); return ok }); i >= 0 {
+	if i := slices.IndexFunc(runners, func(r moduleRunner) bool { _, ok := r.Runner.(*scheduler.Scheduler); return ok }); i >= 0 {
 		runners = slices.Concat(runners[:i], runners[i+1:], runners[i:i+1]) // a scheduled job may need what a worker has started
 	}
 	for _, r := range runners {
@@ -256,7 +256,7 @@ const holdTimeout = 1500 * time.Millisecond
 // Calls are blocked last to avoid a deadlock. Otherwise an event handler on any node could call the module and wait for the move,
 // while the move waits for that handler.
 func (run *moduleRun) pauseForMove(ctx context.Context) (blockedAt time.Time, err error) {
-	for _, scheduler := range runnersOfType[*schedule.Scheduler](run) {
+	for _, scheduler := range runnersOfType[*scheduler.Scheduler](run) {
 		scheduler.Stop()
 	}
 	stopConcurrently(run.Inlets)
@@ -296,7 +296,7 @@ func (run *moduleRun) resumeAfterPause(ctx context.Context) error {
 	for _, r := range run.Inlets {
 		r.Start()
 	}
-	for _, scheduler := range runnersOfType[*schedule.Scheduler](run) {
+	for _, scheduler := range runnersOfType[*scheduler.Scheduler](run) {
 		err = errors.Join(err, scheduler.Start(ctx))
 	}
 	return err

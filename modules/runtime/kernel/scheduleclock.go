@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/modules/storage/schedule"
+	"holon/modules/runtime/work/scheduler"
 	"holon/transport/runtime/delivery"
 )
 
@@ -31,7 +31,7 @@ func (c *ScheduleClock) Announce(ctx context.Context, h *Host) {
 	for _, u := range h.Flows() {
 		u.RunOnce(ctx)
 	}
-	for _, s := range activeRunners[*schedule.Scheduler](h.runs) {
+	for _, s := range activeRunners[*scheduler.Scheduler](h.runs) {
 		s.ClockChanged()
 	}
 }

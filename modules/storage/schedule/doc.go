@@ -1,5 +1,5 @@
-// Package schedule runs a module's work at calendar times, and records the runs in the module's database. Module authors need only
-// [Schedule], for modules.Schedules. The other names are holon's machinery.
+// Package schedule runs a module's work at calendar times, and records the runs in the module's database. Pass each [Schedule] to
+// modules.Schedules.
 //
 // Each run happens on one node: the node that has the module's SQLite file, or one of the nodes that share its PostgreSQL schema. Runs
 // of one schedule do not overlap, provided that they return when their context ends. The exception is a short overlap after a node was

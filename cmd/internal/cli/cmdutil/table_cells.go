@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/terminal"
-	"holon/modules/storage/schedule"
+	"holon/modules/runtime/work/scheduler"
 )
 
 // FormatShortDuration formats a duration, rounded to a precision that is easy to compare in a table.
@@ -66,7 +66,7 @@ func FormatBreakerState[S ~string](state S, openUntil, now time.Time) string {
 }
 
 // FormatScheduleOutcome formats the result of a schedule's last run.
-func FormatScheduleOutcome(s schedule.State) string {
+func FormatScheduleOutcome(s scheduler.State) string {
 	switch {
 	case s.Began.IsZero():
 		return terminal.Dash

@@ -15,7 +15,7 @@ import (
 	"holon/cmd/internal/develop/generate"
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage/schedule"
+	"holon/modules/runtime/work/scheduler"
 )
 
 // newProgramDir creates a temporary folder with a go.mod and one Go file with the given text.
@@ -125,7 +125,7 @@ func TestTablesOfNewModules(t *testing.T) {
 		db, err := moduledb.New(moduledb.Params{Module: name, Dir: t.TempDir(), Migrations: os.DirFS(filepath.Join(folder, "migrations")), Log: log})
 		require.NoError(t, err)
 		eventlog.New(db)
-		_, err = schedule.New(db, nil, log, time.Now)
+		_, err = scheduler.New(db, nil, log, time.Now)
 		require.NoError(t, err)
 		require.NoError(t, db.Open(t.Context()))
 		require.NoError(t, db.Close(t.Context()))

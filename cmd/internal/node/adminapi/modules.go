@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/node/lifecycle"
 	"holon/cmd/internal/node/telemetry"
 	"holon/modules/runtime/kernel"
-	"holon/modules/storage/schedule"
+	"holon/modules/runtime/work/scheduler"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
@@ -103,7 +103,7 @@ func (h *RestartHandler) restart(_ context.Context, req admin.RestartRequest) (a
 // ScheduleHandler lists and runs the schedules of a node's modules.
 type ScheduleHandler struct {
 	Host interface {
-		Schedules(context.Context) ([]schedule.State, error)
+		Schedules(context.Context) ([]scheduler.State, error)
 		RunSchedule(name string) bool
 	}
 }

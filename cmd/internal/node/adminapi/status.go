@@ -20,7 +20,7 @@ import (
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/work/flow"
-	"holon/modules/storage/schedule"
+	"holon/modules/runtime/work/scheduler"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/relay"
 )
@@ -30,9 +30,9 @@ type ModuleStatusReporter struct {
 	Host interface {
 		Check(context.Context) map[string]error
 		Events() *delivery.Admin
-		FailedSchedules() []schedule.State
+		FailedSchedules() []scheduler.State
 		Flows() flow.Admin
-		Schedules(context.Context) ([]schedule.State, error)
+		Schedules(context.Context) ([]scheduler.State, error)
 		Stores() []*moduledb.DB
 	}
 	Brokers  func() admin.Brokers
@@ -127,7 +127,7 @@ func moduleProblems(module string, faults map[string]error, relays []relay.Relay
 }
 
 // scheduleProblems returns a sentence for each of the module's schedules whose last run failed.
-func scheduleProblems(module, node string, failed []schedule.State) (problems []string) {
+func scheduleProblems(module, node string, failed []scheduler.State) (problems []string) {
 	for _, s := range failed {
 		if strings.HasPrefix(s.Name, module+".") {
 			problems = append(problems, fmt.Sprintf("%s; to run it again: holon schedules run %s --node %s", admin.NewFailedSchedule(s).Describe(node), s.Name, node))
@@ -158,8 +158,8 @@ func (r *ModuleStatusReporter) readEventBacklog(ctx context.Context, faults map[
 
 // schedulesAndTimers returns each module's schedules, and the number of its timers (events that await later publication). Both results
 // are empty if faults shows that a database has timed out.
-func (r *ModuleStatusReporter) schedulesAndTimers(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, timers map[string]*admin.TimerStatus) {
-	schedules, timers = make(map[string][]schedule.State), make(map[string]*admin.TimerStatus)
+func (r *ModuleStatusReporter) schedulesAndTimers(ctx context.Context, faults map[string]error) (schedules map[string][]scheduler.State, timers map[string]*admin.TimerStatus) {
+	schedules, timers = make(map[string][]scheduler.State), make(map[string]*admin.TimerStatus)
 	if hasStorageTimeout(faults) {
 		return schedules, timers
 	}

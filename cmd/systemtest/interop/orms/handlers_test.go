@@ -31,7 +31,7 @@ import (
 func TestGORMHandlersHaveTheirOwnTime(t *testing.T) {
 	testenv.Slow(t)
 	withMuseum(t, func(t *testing.T, m *museum) {
-		db, err := newGORM(m.store)
+		db, err := newGORM((*storage.DB)(m.store))
 		require.NoError(t, err)
 		m.handleBacklog(t, 180, func(ctx context.Context, visit int) error {
 			return db.WithContext(ctx).Table("visits").Create(map[string]any{"id": visit, "at": "now()"}).Error

@@ -27,7 +27,7 @@ import (
 	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/deploy/migrate"
 	"holon/modules/runtime/work/eventlog"
-	"holon/modules/storage/schedule"
+	"holon/modules/runtime/work/scheduler"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -54,7 +54,7 @@ func newModule(name, dir string, server *moduledb.Server, migrations fs.FS) (m m
 	}
 	m.Log = eventlog.New(m.db)
 	m.sql = moduledb.Bind(m.db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
-	_, err = schedule.New(m.db, nil, slog.New(slog.DiscardHandler), time.Now)
+	_, err = scheduler.New(m.db, nil, slog.New(slog.DiscardHandler), time.Now)
 	return m, err
 }
 

@@ -21,6 +21,7 @@ import (
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/work/eventlog"
+	"holon/modules/runtime/work/scheduler"
 	"holon/modules/storage/schedule"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
@@ -32,7 +33,7 @@ func openUseAndCloseStore(t *testing.T, p moduledb.Params, row string) weak.Poin
 	ctx, ran := t.Context(), make(chan struct{}, 1)
 	s := storagetest.NewStore(t, p)
 	log := eventlog.New(s.DB)
-	book, err := schedule.New(s.DB, []schedule.Schedule{{Name: "order.tidy", Cron: "@yearly", Run: func(context.Context) error {
+	book, err := scheduler.New(s.DB, []schedule.Schedule{{Name: "order.tidy", Cron: "@yearly", Run: func(context.Context) error {
 		ran <- struct{}{}
 		return nil
 	}}}, p.Log, time.Now)

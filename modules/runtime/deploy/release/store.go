@@ -15,6 +15,7 @@ import (
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/replies"
+	"holon/modules/runtime/work/scheduler"
 	"holon/modules/runtime/work/storedwork"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
@@ -87,7 +88,7 @@ func (s *Store) removedReplyFields(reply reflect.Type) (removed []string) {
 }
 
 // AddSchedules lets the module's schedules keep their rows when they are renamed.
-func (s *Store) AddSchedules(scheduler *schedule.Scheduler, schedules []schedule.Schedule) {
+func (s *Store) AddSchedules(scheduler *scheduler.Scheduler, schedules []schedule.Schedule) {
 	s.schedules = make(map[string]string)
 	for _, e := range schedules {
 		s.schedules[e.Name] = e.Zone + " " + e.Cron

@@ -10,12 +10,12 @@ import (
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/replies"
-	"holon/modules/storage/schedule"
+	"holon/modules/runtime/work/scheduler"
 )
 
 // Components returns all components, including those that a module may not use.
 func Components() []owntables.Component {
-	return append(eventlog.Tables(), owntables.Store, release.Tables(), schedule.Tables(), replies.Tables(), flow.Tables())
+	return append(eventlog.Tables(), owntables.Store, release.Tables(), scheduler.Tables(), replies.Tables(), flow.Tables())
 }
 
 // ReservedNames returns, in order, the names that a module's table must not have. All names that begin with [owntables.Prefix] are reserved

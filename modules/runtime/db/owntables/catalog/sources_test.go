@@ -19,7 +19,7 @@ import (
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/replies"
-	"holon/modules/storage/schedule"
+	"holon/modules/runtime/work/scheduler"
 )
 
 var repository = os.DirFS("../../../../..")
@@ -30,7 +30,7 @@ func owners(t *testing.T) map[string]*regexp.Regexp {
 	byName := make(map[string]*regexp.Regexp)
 	for folders, components := range map[string][]owntables.Component{
 		`modules/runtime/work/eventlog`:                               eventlog.Tables(),
-		`modules/storage/schedule`:                                    {schedule.Tables()},
+		`modules/storage/schedule`:                                    {scheduler.Tables()},
 		`modules/runtime/work/replies`:                                {replies.Tables()},
 		`modules/runtime/work/flow`:                                   {flow.Tables()},
 		`modules/runtime/deploy/release`:                              {release.Tables()},

@@ -1,4 +1,4 @@
-package schedule
+package scheduler
 
 import (
 	"context"
@@ -19,6 +19,7 @@ import (
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/storage/schedule"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -49,7 +50,7 @@ func startNode(t *testing.T, address string, ahead time.Duration, run func(conte
 	db, err := moduledb.New(moduledb.Params{Module: "shop", Dir: t.TempDir(), Log: log, Server: &moduledb.Server{Database: database},
 		Migrations: fstest.MapFS{"00001_x.sql": {Data: []byte("-- +goose Up\nCREATE TABLE x (id text PRIMARY KEY);\n")}}})
 	require.NoError(t, err)
-	b, err := New(db, []Schedule{{Name: nightly, Cron: "@every 240h", Run: run}}, log, func() time.Time { return time.Now().Add(ahead) })
+	b, err := New(db, []schedule.Schedule{{Name: nightly, Cron: "@every 240h", Run: run}}, log, func() time.Time { return time.Now().Add(ahead) })
 	require.NoError(t, err)
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
@@ -233,7 +234,7 @@ func TestNodesShareASchedule(t *testing.T) {
 				return ctx.Err()
 			}
 		}
-		books[i], err = New(db, []Schedule{{Name: "shop.nightly", Cron: "30 2 1 1 *", Run: run}}, slog.New(slog.DiscardHandler), time.Now)
+		books[i], err = New(db, []schedule.Schedule{{Name: "shop.nightly", Cron: "30 2 1 1 *", Run: run}}, slog.New(slog.DiscardHandler), time.Now)
 		require.NoError(t, err)
 		require.NoError(t, db.Open(t.Context()))
 		t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })

@@ -1,4 +1,4 @@
-package schedule
+package scheduler
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"holon/modules/runtime/db/moduledb"
+	"holon/modules/storage/schedule"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -51,7 +52,7 @@ func (h *testNode) open(cron string) (b *Scheduler, stop func()) {
 		"00001_x.sql": {Data: []byte("-- +goose Up\nCREATE TABLE x (id text PRIMARY KEY);\n")},
 	}})
 	require.NoError(h.t, err)
-	b, err = New(db, []Schedule{{Name: "shop.nightly", Cron: cron, Zone: "Europe/Berlin", Run: h.run}}, slog.New(slog.DiscardHandler), h.now)
+	b, err = New(db, []schedule.Schedule{{Name: "shop.nightly", Cron: cron, Zone: "Europe/Berlin", Run: h.run}}, slog.New(slog.DiscardHandler), h.now)
 	require.NoError(h.t, err)
 	require.NoError(h.t, db.Open(h.t.Context()))
 	require.NoError(h.t, b.Start(h.t.Context()))
@@ -231,7 +232,7 @@ func TestRuns(t *testing.T) {
 func TestInvalidSchedules(t *testing.T) {
 	t.Parallel()
 	run := func(context.Context) error { return nil }
-	for want, list := range map[string][]Schedule{
+	for want, list := range map[string][]schedule.Schedule{
 		"begins with shop.":        {{Name: "nightly", Cron: "@daily", Run: run}},
 		"a unique name":            {{Name: "shop.a", Cron: "@daily", Run: run}, {Name: "shop.a", Cron: "@daily", Run: run}},
 		"is not a cron expression": {{Name: "shop.a", Cron: "at night", Run: run}},

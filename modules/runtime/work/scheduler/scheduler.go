@@ -1,4 +1,4 @@
-package schedule
+package scheduler
 
 import (
 	"context"
@@ -19,24 +19,9 @@ import (
 	"holon/modules/runtime/db/ownschema"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/writeflag"
+	"holon/modules/storage/schedule"
 	"holon/transport/runtime/wake"
 )
-
-// A [Scheduler] runs the schedules of one module (scheduler.go). On PostgreSQL, it first needs a claim to each schedule (claim.go).
-// cron.go parses cron expressions, and times.go applies them to a time zone.
-
-// Schedule describes work that runs at calendar times. modules.Schedules takes a list of them.
-type Schedule struct {
-	// Name is "<module>.<purpose>" in snake_case. Operators use it in commands.
-	Name string
-	// Cron has five fields: minute, hour, day of the month, month, day of the week. It can also be @daily, or @every 10m or 1d. Zone is its
-	// time zone, such as Europe/Berlin; empty means UTC.
-	Cron, Zone string
-	// Run does the scheduled work. Its context is cancelled when the node stops, or when the node has not reached PostgreSQL for 7 s.
-	// Run must then return within 3 s, because another node may start the same work after that. Interrupted work is repeated after the
-	// next start, or on another node.
-	Run func(ctx context.Context) error
-}
 
 // State describes a schedule, and when its job last ran and will run next.
 type State struct {
@@ -81,7 +66,7 @@ type Scheduler struct {
 
 // parsedSchedule is a Schedule that is ready to run, with the function that computes its next time.
 type parsedSchedule struct {
-	Schedule
+	schedule.Schedule
 	// nextTime returns the first scheduled time after the given one, or the zero time if there is none.
 	nextTime func(time.Time) time.Time
 	// storedName returns the name of the schedule's rows, which a renamed schedule keeps.
@@ -94,7 +79,7 @@ type parsedSchedule struct {
 
 // New validates the schedules of a module, and returns their scheduler. db must not be open yet, because New attaches migrations to
 // it. now returns the current time.
-func New(db *moduledb.DB, schedules []Schedule, log *slog.Logger, now func() time.Time) (*Scheduler, error) {
+func New(db *moduledb.DB, schedules []schedule.Schedule, log *slog.Logger, now func() time.Time) (*Scheduler, error) {
 	s := &Scheduler{log: log, now: now}
 	if db.Shared() { // on PostgreSQL, where other nodes run the same schedules
 		s.claimantID = rand.Text()

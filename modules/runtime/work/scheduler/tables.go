@@ -1,4 +1,4 @@
-package schedule
+package scheduler
 
 import "holon/modules/runtime/db/owntables"
 

@@ -1,10 +1,9 @@
-package schedule
+package scheduler
 
 import (
 	"fmt"
 	"strings"
 	"time"
-	_ "time/tzdata" // container images and small machines may have no time zone database
 
 	"holon/configs/runtime/settingtext"
 )

@@ -1,0 +1,6 @@
+// Package scheduler runs a module's schedules, and records their runs in the module's database. Package schedule has what authors
+// declare, and the guarantees.
+//
+// A [Scheduler] runs the schedules of one module (scheduler.go). On PostgreSQL, it first needs a claim to each schedule (claim.go).
+// cron.go parses cron expressions, and times.go applies them to a time zone.
+package scheduler
