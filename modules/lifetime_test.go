@@ -20,9 +20,9 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage/schedule"
+	"holon/transport/capacity"
 	"holon/transport/contract"
 	"holon/transport/rpc"
-	"holon/transport/runtime/capacity"
 	"holon/transport/status"
 )
 

@@ -15,8 +15,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/time/rate"
 
+	"holon/transport/capacity"
 	"holon/transport/contract"
-	"holon/transport/runtime/capacity"
 	"holon/transport/runtime/http/httpchain"
 	"holon/transport/runtime/http/routestats"
 )

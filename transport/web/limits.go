@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holon/transport/runtime/capacity"
+	"holon/transport/capacity"
 	"holon/transport/runtime/http/httpserver"
 )
 

@@ -17,9 +17,9 @@ import (
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links"
 	"holon/modules/user/internal/store"
+	"holon/transport/capacity"
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/runtime/capacity"
 )
 
 // Module is the user module without options.

@@ -24,7 +24,7 @@ import (
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/registry"
 	"holon/modules/runtime/kernel"
-	"holon/transport/runtime/capacity"
+	"holon/transport/capacity"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/mesh"

@@ -7,7 +7,7 @@ import (
 
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/limit"
-	"holon/transport/runtime/capacity"
+	"holon/transport/capacity"
 )
 
 // rejectionCounts counts the requests that a rate limit rejected, and those that were shed under overload.

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/modules/runtime/db/write"
-	"holon/transport/runtime/capacity"
+	"holon/transport/capacity"
 )
 
 // RegisterMetrics adds the metrics of a module's writes and the gauges of its engine to a registry. Only the first call of unregister has

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/modules/user"
-	"holon/transport/runtime/capacity"
+	"holon/transport/capacity"
 )
 
 // The outcomes that holon_user_mails_total counts.

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/runtime/capacity"
+	"holon/transport/capacity"
 )
 
 func TestCollectorsShareARegistry(t *testing.T) {
