@@ -16,8 +16,8 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/modules/user/userfx"
 	"holon/transport/rpc"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
-	"holon/transport/web"
 )
 
 // Every subset of the modules gives a complete graph. The graph has the databases of the chosen modules, and the public HTTP server if
@@ -46,7 +46,7 @@ func TestEveryPlacement(t *testing.T) {
 				Host       *kernel.Host
 				Dispatcher *rpc.Dispatcher
 				Board      *kernel.StatusTable
-				API        *web.API `optional:"true"`
+				API        *httpapi.API `optional:"true"`
 			}
 			settings := make(map[string]any)
 			for _, m := range kernel.OpenAll(all...) {

@@ -9,6 +9,7 @@ import (
 
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
 
@@ -16,8 +17,8 @@ import (
 // the gateway's node, so its other parameters can only be clients, such as the module's own Service, and its [Settings] and [Feed].
 func Routes(addRoutes any) Option {
 	return func(m kernel.Module) kernel.Module {
-		surface, ok := wiring.Inject(addRoutes, []reflect.Type{reflect.TypeFor[*web.API]()}, nil, func(call wiring.Call) web.Surface {
-			return web.Surface{Module: m.Name, Routes: func(a *web.API) { call(reflect.ValueOf(a)) }}
+		surface, ok := wiring.Inject(addRoutes, []reflect.Type{reflect.TypeFor[*web.API]()}, nil, func(call wiring.Call) httpapi.Surface {
+			return httpapi.Surface{Module: m.Name, Routes: func(a *web.API) { call(reflect.ValueOf(a)) }}
 		})
 		if !ok {
 			return withError(m, "modules.Routes takes a function such as func(*web.API, Service), not a %T", addRoutes)

@@ -19,10 +19,10 @@ import (
 	"holon/transport/rpc"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/mesh"
 	"holon/transport/runtime/peers/trust"
-	"holon/transport/web"
 )
 
 // testCluster is a set of nodes with real sockets and one data dir. There is no gossip: the test sets where each module runs.
@@ -41,7 +41,7 @@ type clusterNode struct {
 	calls    *rpc.Dispatcher
 	mesh     *mesh.Node
 	statuses *kernel.StatusTable
-	api      *web.API
+	api      *httpapi.API
 }
 
 // fakeInstancer is the sd.Instancer of one module.
@@ -108,7 +108,7 @@ func (s *testCluster) start(name string, placed ...string) *clusterNode {
 	var out struct {
 		fx.In
 
-		API      *web.API `optional:"true"`
+		API      *httpapi.API `optional:"true"`
 		Handlers *adapter.Adapter
 	}
 	require.NoError(t, p.Wire(log, wiring.Populate(&out, &n.Host, &n.calls, &n.statuses), wiring.ExportValues(door, n.mesh, n.mesh.Remote()),

@@ -15,8 +15,8 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/db/sqlite"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
-	"holon/transport/web"
 )
 
 // TestRequestsCommand checks that holon requests lists slow, failed and refused requests, and finds one by its trace id.
@@ -49,7 +49,7 @@ func TestRequestsCommand(t *testing.T) {
 	var l admin.RequestList
 	require.NoError(t, json.Unmarshal([]byte(out), &l))
 	require.Len(t, l.Items, 1)
-	require.Equal(t, web.Failed, l.Items[0].Kind)
+	require.Equal(t, httpapi.Failed, l.Items[0].Kind)
 	require.Equal(t, lost.field(t, "trace_id"), l.Items[0].TraceID)
 	require.Equal(t, lost.field(t, "code"), l.Items[0].Code)
 	require.Contains(t, command(exit.Failed, "--node", "n2", trace), "only failed (5xx")

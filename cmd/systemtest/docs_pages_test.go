@@ -30,8 +30,8 @@ import (
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
-	"holon/transport/web"
 )
 
 // TestDocumentedSettingsLoad checks that every example of holon's settings in the manual is a valid configuration.
@@ -197,7 +197,7 @@ func TestLimitsPage(t *testing.T) {
 	s, err := settings.LoadFrom(testedProgram, loader.Sources{File: "none"})
 	require.NoError(t, err)
 	rows := []string{"| limit | default | beyond it | counted by |", "|---|---|---|---|"}
-	limits := node.ListLimits(web.DefaultLimits(), s)
+	limits := node.ListLimits(httpapi.DefaultLimits(), s)
 	for _, l := range limits {
 		now := l.Now
 		if l.Name == "user.hashes" {

@@ -13,7 +13,7 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // The gateway checks an API key with the user module for the first request, and has it cached for the second.
@@ -27,7 +27,7 @@ func TestWaitForAnAPIKeyCountsAsACall(t *testing.T) {
 		for range 2 {
 			require.Equal(t, http.StatusOK, n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/orders", Token: string(key.Text)}).Status)
 		}
-		var good []web.Sample
+		var good []httpapi.Sample
 		for _, r := range n.API.Samples() {
 			if r.Route == "/orders" {
 				good = r.Good

@@ -22,8 +22,8 @@ import (
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
-	"holon/transport/web"
 )
 
 // waitTimeout limits each wait for events, messages and connections. pollInterval is the pause between two checks in AwaitEvents and
@@ -37,7 +37,7 @@ const (
 // one Node stands for all those nodes.
 type Node struct {
 	// API is the handler of the public HTTP API. It is nil if the node does not run the gateway.
-	API *web.API
+	API *httpapi.API
 	// Metrics is the node's metrics registry. It is nil if the [Mode] gives each module a node of its own.
 	Metrics *prometheus.Registry
 	// Dir is the node's data dir. Unless the option [Dir] has set it, it is a temporary folder that is deleted after the test.

@@ -19,14 +19,14 @@ import (
 	"holon/transport/rpc"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // holonNode is one holon node in a test. The public type [Node] wraps a single holonNode, or one for each module if the modules
 // communicate over sockets.
 type holonNode struct {
 	placed     []string
-	api        *web.API
+	api        *httpapi.API
 	dispatcher *rpc.Dispatcher
 	adapter    *adapter.Adapter
 	host       *kernel.Host
@@ -64,7 +64,7 @@ func newHolonNode(t *testing.T, c *config, all []kernel.Module, modulesToRun []s
 	var out struct {
 		fx.In
 
-		API *web.API `optional:"true"`
+		API *httpapi.API `optional:"true"`
 	}
 	flowHooks := flow.TestHooks{Crash: c.crashHook, OnParked: c.parkedRuns.add, IsStrict: true}
 	require.NoError(t, p.Wire(c.log, wiring.Group(extra...), wiring.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.watchHub, &u.clock),

@@ -1,5 +1,5 @@
-// Package web adds a module's HTTP routes. Pass modules.Routes a function that takes an *[API], as docs/http.md shows. Most modules need
-// only these names:
+// Package web adds a module's HTTP routes. Pass modules.Routes a function that takes an *[API], as docs/http.md shows.
+//
 //   - [Bind] adds a [Route] that calls a method. [Access], [SignedIn] and [Public] say whether a client must sign in.
 //   - [Add] adds a route with a handwritten handler, which [Reply] and [JSON] keep short.
 //   - [AddStream] and [Stream] add a route that streams its response.
@@ -8,9 +8,5 @@
 //   - [Cookie], [Tokens], [SetTokens], [ClearTokens] and [RefreshTokenOf] keep access and refresh tokens in cookies.
 //   - [Authenticator], [ErrorsAs], [Problem], [FieldError], [ErrNoToken] and [ErrorPage] fit the gateway to a program's own API.
 //
-// The other names are holon's machinery. They stay compatible, but a module does not need them. The gateway uses them to serve the routes
-// with their OpenAPI document, problem+json errors, authentication, idempotency keys and limits. The package depends on no module and has
-// no business rules.
-//
-// docs/reference/routes.md has the rules for parameters, forms and errors. To change this package, begin at dispatch.go.
+// docs/reference/routes.md has the rules for parameters, forms and errors. The workings begin at transport/runtime/http/httpapi.
 package web

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
 
@@ -22,14 +23,14 @@ func ExampleAdd() {
 	type greetOut struct{ Body Greeting }
 
 	// The constructor in Module.Surface returns this.
-	surface := web.Surface{Module: "greeter", Routes: func(a *web.API) {
+	surface := httpapi.Surface{Module: "greeter", Routes: func(a *web.API) {
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/greetings/{name}", ID: "greet", Summary: "Greet", Access: web.Public},
 			func(_ context.Context, in *greetIn) (*greetOut, error) {
 				return &greetOut{Greeting{"Hello, " + in.Name}}, nil
 			})
 	}}
 
-	printGet(web.Params{Surfaces: []web.Surface{surface}}, "/greetings/Ada")
+	printGet(httpapi.Params{Surfaces: []httpapi.Surface{surface}}, "/greetings/Ada")
 	// Output: 200 {"text":"Hello, Ada"}
 }
 
@@ -40,14 +41,14 @@ func ExampleErrorsAs() {
 	// A program puts this into gatewayfx.Options.Errors.
 	format := web.ErrorsAs(func(_ *http.Request, p *web.Problem) Failure { return Failure{p.Code} })
 
-	printGet(web.Params{Errors: format}, "/nowhere")
+	printGet(httpapi.Params{Errors: format}, "/nowhere")
 	// Output: 404 {"error":"no_route"}
 }
 
 // printGet builds an API as the gateway does, and prints its response to a GET request.
-func printGet(p web.Params, path string) {
-	p.Limits, p.Log, p.Metrics = web.DefaultLimits(), slog.New(slog.DiscardHandler), prometheus.NewRegistry()
-	api, err := web.New(p)
+func printGet(p httpapi.Params, path string) {
+	p.Limits, p.Log, p.Metrics = httpapi.DefaultLimits(), slog.New(slog.DiscardHandler), prometheus.NewRegistry()
+	api, err := httpapi.New(p)
 	if err != nil {
 		panic(err)
 	}

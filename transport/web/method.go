@@ -4,19 +4,22 @@ import (
 	"context"
 	"reflect"
 	"strings"
+
+	"holon/transport/runtime/http/httpapi"
 )
 
 // Bind adds a route that calls a method, and sends the method's reply as JSON:
 //
-//	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/tickets/{id}/answers", ID: "answer-ticket"}, tickets.Answer)
+//	Bind(a, Route{Method: http.MethodPost, Path: "/tickets/{id}/answers", ID: "answer-ticket"}, tickets.Answer)
 //
 // The fields of the method's request with the tag path, query, header or cookie come from that parameter, and all others from the JSON
 // body. A field of the type contract.Once makes the route Keyed, and gets the Idempotency-Key.
 //
 // The node does not start if the path has a placeholder without a field, or if nothing fills a field.
 func Bind[Req, Resp any](a *API, r Route, method func(context.Context, Req) (Resp, error)) {
-	r.isBound = true
-	Add(a, r, func(ctx context.Context, in *JSON[Req]) (*JSON[Resp], error) { return Reply(method(ctx, in.Body)) })
+	route := r.withInput(reflect.TypeFor[JSON[Req]]())
+	route.IsBound = true
+	httpapi.Add(a, route, func(ctx context.Context, in *JSON[Req]) (*JSON[Resp], error) { return Reply(method(ctx, in.Body)) })
 }
 
 // JSON is the input or the output of a route that has only a JSON body. As an input, its Body is filled like the
@@ -30,5 +33,5 @@ func isJSON(t reflect.Type) bool {
 
 // Reply turns the results of a method into the results of a route's handler:
 //
-//	return web.Reply(notes.Get(ctx, note.GetRequest{ID: in.ID}))
+//	return Reply(notes.Get(ctx, note.GetRequest{ID: in.ID}))
 func Reply[T any](reply T, err error) (*JSON[T], error) { return &JSON[T]{reply}, err }

@@ -2,22 +2,15 @@ package web
 
 import (
 	"context"
-	"fmt"
-	"net/http"
-	"net/netip"
+	"reflect"
 	"time"
 
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
 )
 
-// Surface is a module's HTTP interface: the module's name, and a function that adds its routes to an API.
-type Surface struct {
-	Module string
-	Routes func(*API)
-	// Middleware runs around each of the module's routes, the first outermost. It runs on the gateway's node, after authentication and
-	// rate limits and before the body is read.
-	Middleware []func(http.Handler) http.Handler
-}
+// API collects the routes of all modules while the gateway starts. A module passes it to [Bind], [Add] and [AddStream].
+type API = httpapi.RouteTable
 
 // Route describes an HTTP operation for the gateway and the OpenAPI document.
 type Route struct {
@@ -55,10 +48,6 @@ type Route struct {
 	Timeout time.Duration
 	// MaxBody limits the request body, in bytes. It may be above or below gateway.max_body, which is the default.
 	MaxBody int64
-	// MaxBodySetting names the setting that MaxBody comes from, for the error's hint. It may be empty.
-	MaxBodySetting string
-	// AfterResponse, if set, gets the status of each response. Unlike a middleware, it also sees the requests that a rate limit refuses.
-	AfterResponse func(ctx context.Context, httpStatus int)
 	// Roles restricts a SignedIn route to callers who have at least one of them; others get 403. An admin passes only if "admin" is listed.
 	Roles []string
 	// NeedsToken makes the request's token available to the handler, through TokenOf.
@@ -71,64 +60,31 @@ type Route struct {
 	Yields bool
 	// Lenient ignores unknown query parameters and unknown members of a JSON body. By default they are refused with 422.
 	Lenient bool
-
-	// isBound is true for a route that Bind has added.
-	isBound bool
-	// streamType is the media type of a route that AddStream has added. It is empty for other routes.
-	streamType string
-}
-
-// validate refuses fields that contradict each other.
-func (r Route) validate() error {
-	switch {
-	case len(r.Roles) > 0 && r.Access != SignedIn:
-		return fmt.Errorf("%s %s has Roles and is Public: remove one of them", r.Method, r.Path)
-	case r.MaxBody < 0:
-		return fmt.Errorf("%s %s: MaxBody cannot be less than 0", r.Method, r.Path)
-	}
-	return nil
 }
 
 // Access says whether a route needs a token. The module itself must check what the user may do with its data.
-type Access uint8
+type Access = httpapi.Access
 
 const (
 	// SignedIn routes need a token.
-	SignedIn Access = iota
+	SignedIn = httpapi.SignedIn
 	// Public routes need no token. They ignore a token that is sent, unless [Route.Knows] turns on optional authentication.
-	Public
+	Public = httpapi.Public
 )
 
 // Add adds a route to the API. In and Out are huma's input and output structs. docs/reference/routes.md describes how In is filled, and
 // which errors fn may return.
 func Add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, error)) {
-	if t := a.table; r.Yields {
-		t.optionalRoutes = append(t.optionalRoutes, optionalRoute{r, t.module, t.middleware, func() { addRoute(t, r, fn) }})
-		return
+	httpapi.Add(a, r.withInput(reflect.TypeFor[In]()), fn)
+}
+
+// withInput returns the route as the gateway needs it.
+func (r Route) withInput(input reflect.Type) httpapi.Route {
+	return httpapi.Route{
+		Method: r.Method, Path: r.Path, ID: r.ID, Summary: r.Summary, About: r.About, Access: r.Access,
+		Knows: r.Knows, Alone: r.Alone, Scope: r.Scope, NeedsClient: r.NeedsClient, AdmitsDevices: r.AdmitsDevices, Keyed: r.Keyed,
+		Status: r.Status, Codes: r.Codes, Timeout: r.Timeout, MaxBody: r.MaxBody, Roles: r.Roles, NeedsToken: r.NeedsToken,
+		Yields: r.Yields, Lenient: r.Lenient,
+		HasJSONInput: isJSON(input),
 	}
-	addRoute(a.table, r, fn)
-}
-
-// RouteInfo summarizes a route. The gateway uses it to check API keys and rate limits, and `holon describe` prints it.
-type RouteInfo struct {
-	Module, Method, Path, ID string
-	Access                   Access
-	Keyed                    bool
-	// Alone is true if the route calls no module.
-	Alone bool
-	// Scope admits additional API keys to the route: those with a scope of the form "<Scope>:NAME".
-	Scope string
-	// Yields is true if the route is left out when it conflicts with another module. Knows is true if the route is public, but
-	// authenticates a token that is sent.
-	Yields, Knows bool
-	// Roles lists the roles of which a caller needs at least one, separated by commas.
-	Roles string
-}
-
-type clientKey struct{}
-
-// ClientOf returns the client's IP address, on a route with NeedsClient. It returns the zero Addr if the address is not known.
-func ClientOf(ctx context.Context) netip.Addr {
-	a, _ := ctx.Value(clientKey{}).(netip.Addr)
-	return a
 }

@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"holon/modules/gateway"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // RouteList lists the routes of a gateway. GET /routes returns it, and `holon routes ls -o json` prints it.
@@ -23,7 +23,7 @@ type RouteMatch struct {
 
 // RequestList lists recent requests of a gateway. GET /requests returns it, and `holon requests -o json` prints it.
 type RequestList struct {
-	Items []web.Request `json:"items"`
+	Items []httpapi.Request `json:"items"`
 	// KeepsAll is true if the node keeps requests of any status (keep_requests). A request that is not failed, slow or refused has no kind.
 	KeepsAll bool `json:"keeps_all,omitempty"`
 	// Timeline is set only if the list was requested for one trace.
@@ -55,5 +55,5 @@ type GatewayTestReply struct {
 	Truncated bool `json:"cut,omitempty"`
 	// Request has the details that the gateway logged about the test request. It is nil if the gateway logged nothing, for example
 	// because the request was not valid HTTP.
-	Request *web.Request `json:"request,omitempty"`
+	Request *httpapi.Request `json:"request,omitempty"`
 }

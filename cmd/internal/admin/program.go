@@ -8,6 +8,7 @@ import (
 	"holon/modules/gateway"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
 
@@ -82,7 +83,7 @@ type TopicDescription struct {
 }
 
 // DescribeRoutes describes a module's HTTP routes. Only a gateway knows them, so the list is empty if api is nil.
-func DescribeRoutes(m kernel.Module, api *web.API) []RouteDescription {
+func DescribeRoutes(m kernel.Module, api *httpapi.API) []RouteDescription {
 	out := []RouteDescription{}
 	if api == nil {
 		return out
@@ -101,7 +102,7 @@ func DescribeRoutes(m kernel.Module, api *web.API) []RouteDescription {
 }
 
 // DescribeRoute describes a route that a module declares in code.
-func DescribeRoute(r web.RouteInfo) RouteDescription {
+func DescribeRoute(r httpapi.RouteInfo) RouteDescription {
 	d := RouteDescription{Method: r.Method, Path: r.Path, Public: r.Access == web.Public, IdempotencyKey: r.Keyed, SignInOptional: r.Knows}
 	if r.Roles != "" {
 		d.Roles = strings.Split(r.Roles, ",")

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"holon/configs/runtime/settingtext"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
 
@@ -28,13 +29,13 @@ type ModuleRouteMatch struct {
 }
 
 // RoutesWithDocs returns the routes of the modules, and the gateway's own routes for the API documentation.
-func RoutesWithDocs(api *web.API) []web.RouteInfo {
+func RoutesWithDocs(api *httpapi.API) []httpapi.RouteInfo {
 	routes := api.Routes()
 	if !api.ServesDocs() {
 		return routes
 	}
 	for _, path := range []string{"/openapi.json", "/docs", "/docs/"} {
-		routes = append(routes, web.RouteInfo{Module: "gateway", Method: http.MethodGet, Path: path, Access: web.Public})
+		routes = append(routes, httpapi.RouteInfo{Module: "gateway", Method: http.MethodGet, Path: path, Access: web.Public})
 	}
 	return routes
 }
@@ -43,17 +44,17 @@ func RoutesWithDocs(api *web.API) []web.RouteInfo {
 const maxSimilarRoutes = 5
 
 // MatchModuleRoute finds the route for a request. It uses an http.ServeMux, so that the rules are those of the gateway.
-func MatchModuleRoute(method, path string, routes []web.RouteInfo) ModuleRouteMatch {
+func MatchModuleRoute(method, path string, routes []httpapi.RouteInfo) ModuleRouteMatch {
 	mux, out := http.NewServeMux(), ModuleRouteMatch{Method: method, Path: path}
-	byPattern := make(map[string]web.RouteInfo, len(routes))
+	byPattern := make(map[string]httpapi.RouteInfo, len(routes))
 	for _, r := range routes {
 		byPattern[r.Method+" "+r.Path] = r
 		mux.Handle(r.Method+" "+r.Path, http.NotFoundHandler())
 	}
-	match := func(method string) (web.RouteInfo, bool) {
+	match := func(method string) (httpapi.RouteInfo, bool) {
 		u, err := url.ParseRequestURI(path)
 		if err != nil {
-			return web.RouteInfo{}, false
+			return httpapi.RouteInfo{}, false
 		}
 		_, pattern := mux.Handler(&http.Request{Method: method, Host: "gateway", URL: u})
 		r, ok := byPattern[pattern]
@@ -84,7 +85,7 @@ func MatchModuleRoute(method, path string, routes []web.RouteInfo) ModuleRouteMa
 
 // similarRoutes suggests routes for a path that matches none, the shortest first. A route is suggested if its whole path or its first
 // segment is spelled similarly.
-func similarRoutes(path string, routes []web.RouteInfo) []string {
+func similarRoutes(path string, routes []httpapi.RouteInfo) []string {
 	firstSegment := func(path string) string {
 		head, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 		return head
@@ -95,7 +96,7 @@ func similarRoutes(path string, routes []web.RouteInfo) []string {
 	}
 	nearest, nearestSegment := settingtext.Nearest(path, paths), settingtext.Nearest(firstSegment(path), segments)
 	var near []string
-	for _, r := range slices.SortedStableFunc(slices.Values(routes), func(a, b web.RouteInfo) int { return len(a.Path) - len(b.Path) }) {
+	for _, r := range slices.SortedStableFunc(slices.Values(routes), func(a, b httpapi.RouteInfo) int { return len(a.Path) - len(b.Path) }) {
 		if r.Path == nearest || nearestSegment != "" && firstSegment(r.Path) == nearestSegment {
 			near = append(near, r.Method+" "+r.Path)
 		}

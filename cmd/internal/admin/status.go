@@ -7,7 +7,7 @@ import (
 	"holon/modules/registry"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/work/scheduler"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // NodeStatus is the reply of GET /status.
@@ -65,7 +65,7 @@ type NodeStatus struct {
 // GatewayStatus describes the traffic, routes and certificates of a node's gateway. It duplicates gatewayfx.Status, so that importing
 // this package does not link the gateway into a binary.
 type GatewayStatus struct {
-	Traffic      []web.Traffic         `json:"traffic"`
+	Traffic      []httpapi.Traffic     `json:"traffic"`
 	Routes       []gateway.RouteState  `json:"routes"`
 	Crowds       []gateway.Crowd       `json:"crowds"`
 	Issuers      []gateway.IssuerState `json:"issuers"`
@@ -160,7 +160,7 @@ type ProcessStatus struct {
 
 // NodeLimit is a limit that protects the node from clients or peers. Metric names the metric that counts how often the limit was hit.
 type NodeLimit struct {
-	web.Limit
+	httpapi.Limit
 	Metric string `json:"metric"`
 }
 

@@ -3,8 +3,8 @@ package admin
 import (
 	"time"
 
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/tracedetail"
-	"holon/transport/web"
 )
 
 // Timeline is all that the nodes of a cluster have kept of one trace. GET /requests?trace_id= returns it with the trace's requests.
@@ -26,7 +26,7 @@ type Timeline struct {
 }
 
 // KeptExchange is a request with its bodies, without secrets.
-type KeptExchange = tracedetail.HTTPExchange[web.Request]
+type KeptExchange = tracedetail.HTTPExchange[httpapi.Request]
 
 // FailureCause is the error behind a failure, as the failing node has logged it.
 type FailureCause struct {

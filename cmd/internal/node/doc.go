@@ -39,7 +39,7 @@
 // why.
 //
 // The gateway records the calls of every request in a journal. It keeps the journals of failed, slow and refused requests in memory, up
-// to 200 of each kind for 15 minutes (see web.Recorder). "holon requests" can thus explain a recent failure without a trace collector.
+// to 200 of each kind for 15 minutes (see httpapi.Recorder). "holon requests" can thus explain a recent failure without a trace collector.
 // The cost is that each request allocates a journal, and that a restart loses the records. The time that a client takes to send or
 // to read does not make a request slow. Package timeline adds the causes of errors from all nodes, and with keep_requests the spans of
 // every request.

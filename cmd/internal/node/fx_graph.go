@@ -26,9 +26,9 @@ import (
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/trust"
-	"holon/transport/web"
 )
 
 // injectedDependencies holds the objects that fx, the dependency injector, builds for the node. Each component gets only the fields that it
@@ -50,10 +50,10 @@ type injectedDependencies struct {
 	Cluster  *cluster.Cluster
 	PeerAuth *trust.PeerAuth
 	// API and Limits are set only if the gateway runs on this node.
-	API    *web.API   `optional:"true"`
-	Limits web.Limits `optional:"true"`
+	API    *httpapi.API   `optional:"true"`
+	Limits httpapi.Limits `optional:"true"`
 	// Recorder records the gateway's failed and slow requests.
-	Recorder *web.Recorder `optional:"true"`
+	Recorder *httpapi.Recorder `optional:"true"`
 	// Routes are the gateway's routes to external services. TLS is the public port's configuration, or nil for plain HTTP.
 	Routes *gatewayfx.Routes `optional:"true"`
 	TLS    *tls.Config       `optional:"true"`
@@ -71,7 +71,7 @@ func buildFxGraph(s *settings.Settings, n modules.Node, log *slog.Logger, extra 
 	if slices.Contains(s.Placed, string(contract.Gateway)) {
 		// Require the API here, so that a missing dependency of the API is an error. Elsewhere the API is optional, and fx silently
 		// omits an optional value whose dependencies are missing.
-		extra = append(extra, wiring.Invoke(func(*web.API) {}))
+		extra = append(extra, wiring.Invoke(func(*httpapi.API) {}))
 	}
 	return s.Placement().Wire(log, wiring.ExportValues(s, n, new(atomic.Pointer[registry.Admin])), wiring.Export(newMetricsRegistry), wiring.Group(extra...))
 }

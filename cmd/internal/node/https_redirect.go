@@ -11,7 +11,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/gateway/gatewayfx"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // httpsRedirect redirects plain HTTP requests to the same host and path with HTTPS.
@@ -40,7 +40,7 @@ func (h httpsRedirect) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	requested := url.URL{Host: r.Host}
 	host := strings.TrimSuffix(strings.ToLower(requested.Hostname()), ".")
 	if !h.hasCertificate(host) {
-		web.WriteRefusal(w, r, http.StatusMisdirectedRequest, "unknown_host", "this port only redirects to HTTPS, and the gateway has no certificate for this host")
+		httpapi.WriteRefusal(w, r, http.StatusMisdirectedRequest, "unknown_host", "this port only redirects to HTTPS, and the gateway has no certificate for this host")
 		return
 	}
 	// If the client used port 80, redirect it to port 443, whatever the local HTTPS port is. NAT or a container may map both standard

@@ -22,7 +22,7 @@ import (
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // GatewayComponents holds the gateway's API, routes and TLS configuration, for commands that inspect them. All fields are nil if the node
@@ -30,14 +30,14 @@ import (
 type GatewayComponents struct {
 	fx.In
 
-	API    *web.API          `optional:"true"`
+	API    *httpapi.API      `optional:"true"`
 	Routes *gatewayfx.Routes `optional:"true"`
 	TLS    *tls.Config       `optional:"true"`
 }
 
 // InspectAPI returns the public API that a node with these settings would serve, or nil if it would not run the gateway. It starts
 // nothing.
-func InspectAPI(s *settings.Settings) (*web.API, error) {
+func InspectAPI(s *settings.Settings) (*httpapi.API, error) {
 	found, err := InspectGateway(s)
 	return found.API, err
 }

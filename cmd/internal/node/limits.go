@@ -11,19 +11,19 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/modules/gateway/gatewayfx"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/wire"
-	"holon/transport/web"
 )
 
 // ListLimits lists a node's limits with their current values. The limits of the public port come first, then the limits of modules,
 // storage and calls between nodes.
-func ListLimits(publicLimits web.Limits, s *settings.Settings) []admin.NodeLimit {
+func ListLimits(publicLimits httpapi.Limits, s *settings.Settings) []admin.NodeLimit {
 	var out []admin.NodeLimit
 	for _, l := range publicLimits.Describe() {
 		out = append(out, admin.NodeLimit{Limit: l, Metric: fmt.Sprintf("holon_http_refused_total{limit=%q}", l.Name)})
 	}
 	add := func(setting, now, refusal, metric string) {
-		out = append(out, admin.NodeLimit{Limit: web.Limit{Name: setting, Setting: setting, Now: now, Refusal: refusal}, Metric: metric})
+		out = append(out, admin.NodeLimit{Limit: httpapi.Limit{Name: setting, Setting: setting, Now: now, Refusal: refusal}, Metric: metric})
 	}
 	if g, ok := s.Sections["gateway"].(*gatewayfx.Settings); ok {
 		add("gateway.max_upload", max(g.MaxUpload, g.MaxBody).String(), "413 too_large", `holon_http_requests_total{route="MODULE",code="413"}`)
@@ -41,7 +41,7 @@ func ListLimits(publicLimits web.Limits, s *settings.Settings) []admin.NodeLimit
 		{"bytes of calls", terminal.FormatBytes(wireLimits.Held) + " arriving or worked on", "memory"},
 		{"connections of nodes", strconv.Itoa(wireLimits.Connections), "connections"},
 	} {
-		out = append(out, admin.NodeLimit{Limit: web.Limit{Name: l.name, Now: l.now, Refusal: "not started; the caller tries another node"},
+		out = append(out, admin.NodeLimit{Limit: httpapi.Limit{Name: l.name, Now: l.now, Refusal: "not started; the caller tries another node"},
 			Metric: fmt.Sprintf("holon_wire_refused_total{reason=%q}", l.reason)})
 	}
 	return out

@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/node/adminapi"
 	"holon/configs/runtime/redact"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // status returns the node's full status, for /status and the commands that show it.
@@ -97,7 +97,7 @@ func errorTexts(faults map[string]error) map[string]string {
 }
 
 // processStatus describes the process and its public port, which may be nil.
-func processStatus(public *web.Server) admin.ProcessStatus {
+func processStatus(public *httpapi.Server) admin.ProcessStatus {
 	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(heap) // unlike runtime.ReadMemStats, this does not stop the world
 	out := admin.ProcessStatus{Goroutines: runtime.NumGoroutine(), Heap: int64(heap[0].Value.Uint64())}

@@ -21,6 +21,7 @@ import (
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
 
@@ -34,7 +35,7 @@ func TestPrefixes(t *testing.T) {
 		market := modules.New(contract.Contract{Module: "market", Major: 1}, modules.About("sells"), modules.Handler(modules.HTTP{Prefix: prefix, Handler: http.NewServeMux}))
 		placement := kernel.Placement{All: kernel.OpenAll(gateway, userfx.Module(), market), Placed: []string{"gateway"},
 			Settings: map[string]any{"gateway": kernel.Open(gateway).Settings()}, Delivery: model.DefaultSettings()}
-		var api *web.API
+		var api *httpapi.API
 		err := placement.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&api), wiring.ExportValues(modules.Node{Name: "test", Dir: t.TempDir()}),
 			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() }))
 		if says == "" {
@@ -54,20 +55,20 @@ func TestFailedRequestIsRecordedAndTraced(t *testing.T) {
 	gateway := gatewayfx.Module()
 	placement := kernel.Placement{All: kernel.OpenAll(gateway, userfx.Module()), Placed: []string{"gateway"},
 		Settings: map[string]any{"gateway": kernel.Open(gateway).Settings()}, Delivery: model.DefaultSettings()}
-	var api *web.API
-	var recorder *web.Recorder
-	var limits web.Limits
+	var api *httpapi.API
+	var recorder *httpapi.Recorder
+	var limits httpapi.Limits
 	err := placement.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&api, &recorder, &limits),
 		wiring.Export(func() trace.TracerProvider { return provider }),
 		wiring.ExportValues(modules.Node{Name: "test", Dir: t.TempDir()}),
 		wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() }))
 	require.NoError(t, err)
-	require.Equal(t, web.DefaultLimits(), limits, "the defaults of the settings are those of the edge")
+	require.Equal(t, httpapi.DefaultLimits(), limits, "the defaults of the settings are those of the edge")
 
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/sessions", strings.NewReader(`{"email":"ada@example.com","password":"x"}`))
 	r.Header.Set("Content-Type", "application/json")
 	api.ServeHTTP(httptest.NewRecorder(), r)
-	kept := recorder.List(web.Filter{})
+	kept := recorder.List(httpapi.Filter{})
 	require.Len(t, kept, 1)
 	require.Equal(t, []any{"/sessions", 503, "module_unavailable"}, []any{kept[0].Route, kept[0].Status, kept[0].Code})
 	require.Len(t, kept[0].Calls, 1)

@@ -27,15 +27,15 @@ import (
 	"holon/modules/user"
 	"holon/transport/rpc"
 	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/mesh"
 	"holon/transport/runtime/peers/trust"
-	"holon/transport/web"
 )
 
 // Module returns the gateway module, which serves the HTTP routes of all modules.
 //
-// It also provides the node with the *web.API to serve, its web.Limits, its *tls.Config (nil without TLS), and the *web.Recorder of failed
+// It also provides the node with the *httpapi.API to serve, its httpapi.Limits, its *tls.Config (nil without TLS), and the *httpapi.Recorder of failed
 // and slow requests. It takes a trace.TracerProvider if there is one.
 func Module() modules.Module { return With(Options{}) }
 
@@ -116,9 +116,9 @@ type certificateManagerParams struct {
 }
 
 func newCertificateManager(p certificateManagerParams) (_ *acme.Manager, err error) {
-	var file *web.Certificate
+	var file *httpapi.Certificate
 	if p.Settings.TLS.CertFile != "" {
-		if file, err = web.LoadCertificate(p.Settings.TLS.CertFile, p.Settings.TLS.KeyFile, p.Log); err != nil {
+		if file, err = httpapi.LoadCertificate(p.Settings.TLS.CertFile, p.Settings.TLS.KeyFile, p.Log); err != nil {
 			return nil, err
 		}
 	}
@@ -136,7 +136,9 @@ func newCertificateManager(p certificateManagerParams) (_ *acme.Manager, err err
 	}), nil
 }
 
-func newRecorder(settings *Settings) *web.Recorder { return web.NewRecorder(settings.SlowRequest) }
+func newRecorder(settings *Settings) *httpapi.Recorder {
+	return httpapi.NewRecorder(settings.SlowRequest)
+}
 
 type edgeParams struct {
 	fx.In
@@ -145,8 +147,8 @@ type edgeParams struct {
 	Keys         *auth.Keyring
 	Issuers      *auth.Issuers
 	Certificates *acme.Manager
-	Limits       web.Limits
-	Recorder     *web.Recorder
+	Limits       httpapi.Limits
+	Recorder     *httpapi.Recorder
 	Node         modules.Node
 	Log          *slog.Logger
 	Metrics      prometheus.Registerer
@@ -162,16 +164,16 @@ type edgeParams struct {
 	Guards   *balance.Guards      `optional:"true"`
 }
 
-func (o Options) newEdge(p edgeParams) (*web.API, *Routes, error) {
+func (o Options) newEdge(p edgeParams) (*httpapi.API, *Routes, error) {
 	s := p.Settings
 	if _, idle := p.Tracer.(noop.TracerProvider); idle {
 		p.Tracer = nil
 	}
 	public, r, err := edge.New(edge.Params{
-		API: web.Params{
-			Title: o.Title, About: o.Description, License: o.License, Schemes: o.Schemes, Cookie: o.Cookie, Errors: o.Errors, Lenient: o.Lenient, Middleware: o.Middleware,
+		API: httpapi.Params{
+			Title: o.Title, About: o.Description, License: o.License, Schemes: o.Schemes, Cookie: httpapi.Cookie(o.Cookie), Errors: o.Errors, Lenient: o.Lenient, Middleware: o.Middleware,
 			Identify: edge.WrapIdentify(o.Identify), HasOtherUsers: o.hasOwnSignIn() || len(s.Issuers) > 0,
-			ErrorPage: o.ErrorPage, NoDocs: !s.Docs, Surfaces: p.Surfaces.All, Auth: p.Auth, Limits: p.Limits, Log: p.Log, Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer,
+			ErrorPage: httpapi.ErrorPage(o.ErrorPage), NoDocs: !s.Docs, Surfaces: p.Surfaces.All, Auth: p.Auth, Limits: p.Limits, Log: p.Log, Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer,
 		},
 		Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All, Roles: o.knownRoles(p.Placement.All, s),
 		MaxUpload: max(s.MaxUpload, s.MaxBody), TrustedProxies: s.trustedProxies(), MaxClients: s.MaxClients, Shed: s.Shed, Routing: s.routing(),

@@ -12,7 +12,7 @@ import (
 	"holon/modules/gateway/internal/limit"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // Settings is the section `gateway` of the configuration.
@@ -60,7 +60,7 @@ type TLS struct {
 }
 
 func defaults() *Settings {
-	l := web.DefaultLimits()
+	l := httpapi.DefaultLimits()
 	s := &Settings{
 		RequestTimeout: l.RequestTimeout, ReadHeaderTimeout: l.ReadHeaderTimeout, IdleTimeout: l.IdleTimeout,
 		MaxHeaderSize: configs.Bytes(l.MaxHeaderBytes), MaxHeaderFields: l.MaxHeaderFields,
@@ -88,7 +88,7 @@ func (s *Settings) Validate() error {
 		configs.Between("max_upload", s.MaxUpload, configs.KiB, configs.GiB),
 		configs.Between("max_connections", s.MaxConnections, 1, 1_000_000),
 		configs.Between("max_connections_per_address", s.MaxConnectionsPerAddress, 0, 1_000_000),
-		configs.OneOf("http2", s.HTTP2, web.HTTP2OverTLS, web.HTTP2Always, web.HTTP2Never),
+		configs.OneOf("http2", s.HTTP2, httpapi.HTTP2OverTLS, httpapi.HTTP2Always, httpapi.HTTP2Never),
 		configs.Between("max_streams", s.MaxStreams, 1, 10_000),
 		configs.Between("ping_interval", s.PingInterval, 0, time.Hour),
 		configs.Between("ping_timeout", s.PingTimeout, 100*time.Millisecond, time.Hour),
@@ -126,13 +126,13 @@ func (s *Settings) validateIssuersProxiesTLSAndRoutes() error {
 	return errors.Join(append(errs, s.ACME.validate(), s.routing().Validate())...)
 }
 
-func (s *Settings) limits() web.Limits {
-	return web.Limits{
+func (s *Settings) limits() httpapi.Limits {
+	return httpapi.Limits{
 		RequestTimeout: s.RequestTimeout, ReadHeaderTimeout: s.ReadHeaderTimeout, IdleTimeout: s.IdleTimeout,
 		MaxHeaderBytes: int(s.MaxHeaderSize), MaxHeaderFields: s.MaxHeaderFields, MaxURL: int(s.MaxURL),
 		MaxBody: int64(s.MaxBody), MaxConns: s.MaxConnections, MaxConnsPerAddress: s.MaxConnectionsPerAddress,
 		HTTP2: s.HTTP2, MaxStreams: s.MaxStreams, PingInterval: s.PingInterval, PingTimeout: s.PingTimeout,
-		IdleGrace: web.DefaultLimits().IdleGrace, // deliberately not a setting
+		IdleGrace: httpapi.DefaultLimits().IdleGrace, // deliberately not a setting
 	}
 }
 

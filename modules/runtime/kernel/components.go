@@ -14,7 +14,7 @@ import (
 	"holon/transport/rpc"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/consumer"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // moduleComponents holds the objects of a module that holon starts and stops, such as its database and its workers. Each field is an
@@ -109,5 +109,5 @@ type moduleRunner struct {
 type Surfaces struct {
 	fx.In
 
-	All []web.Surface `group:"surfaces"`
+	All []httpapi.Surface `group:"surfaces"`
 }

@@ -13,8 +13,8 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/rpc"
 	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/tenancy"
-	"holon/transport/web"
 )
 
 // Middleware has the fields of modules.Middleware.
@@ -124,7 +124,7 @@ func (mw moduleMiddleware) eventMiddleware() ([]message.HandlerMiddleware, error
 	return joinMiddleware(mw.Name, mw.Owner.ProgramMiddleware.Events, mw.Events)
 }
 
-func (mw moduleMiddleware) wrapHTTPRoutes(s web.Surface) (_ web.Surface, err error) {
+func (mw moduleMiddleware) wrapHTTPRoutes(s httpapi.Surface) (_ httpapi.Surface, err error) {
 	s.Middleware, err = joinMiddleware(mw.Name, mw.Owner.ProgramMiddleware.Routes, concat(mw.Routes, markRequests(mw.tenant())))
 	return s, err
 }

@@ -28,6 +28,7 @@ import (
 	"holon/transport/rpc"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/consumer"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
 
@@ -125,7 +126,7 @@ func newEventLog(db *moduledb.DB, releases *release.Store) *eventlog.Log {
 	return log
 }
 
-func joinSurfaces(a, b web.Surface) web.Surface {
+func joinSurfaces(a, b httpapi.Surface) httpapi.Surface {
 	if a.Routes != nil {
 		second := b.Routes
 		b.Routes = func(api *web.API) {
@@ -211,7 +212,7 @@ func Replies(newStore func(*moduledb.DB, *slog.Logger) *replies.Store) fx.Option
 	})
 }
 
-// serveRoutes passes the web.Surface that routes provides to the gateway, through [Surfaces]. It wraps the routes in their middleware.
+// serveRoutes passes the httpapi.Surface that routes provides to the gateway, through [Surfaces]. It wraps the routes in their middleware.
 func serveRoutes(routes fx.Option) fx.Option {
 	return wiring.List(routes, wiring.ProvideToGroup("surfaces", moduleMiddleware.wrapHTTPRoutes))
 }

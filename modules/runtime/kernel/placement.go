@@ -24,7 +24,7 @@ import (
 	"holon/transport/rpc"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // gatewayModule is the name of the gateway module. A node that runs the gateway serves the HTTP routes of all modules.
@@ -223,7 +223,7 @@ func (p Placement) httpRouteParts() (parts []*modulePart) {
 	}
 	for _, in := range p.Inlets {
 		if in.Hook != nil {
-			route := serveRoutes(wiring.Provide(func(l rpc.Link, hub *inlets.Hub, log *slog.Logger) web.Surface {
+			route := serveRoutes(wiring.Provide(func(l rpc.Link, hub *inlets.Hub, log *slog.Logger) httpapi.Surface {
 				return inlets.WebhookRoutes(l, in, hub, log)
 			}))
 			options := newFxModuleWithClients(in.Module+".hook."+in.Name, contract.Gateway, nil, route)

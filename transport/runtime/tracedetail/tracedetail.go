@@ -54,7 +54,7 @@ const (
 	Run  = "run"
 )
 
-// HTTPExchange is a finished HTTP request and its response. R is web.Request, which this package cannot import.
+// HTTPExchange is a finished HTTP request and its response. R is httpapi.Request, which this package cannot import.
 type HTTPExchange[R any] struct {
 	Record R `json:"record"`
 	// Origin is the scheme and the host that the client has named, such as https://shop.example.com.

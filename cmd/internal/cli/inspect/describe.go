@@ -20,7 +20,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/delivery"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // moduleDescription is one module in the output of `holon describe -o json`.
@@ -111,7 +111,7 @@ func newDescribeCommand(e program.CommandEnvironment) *cobra.Command {
 
 // describeModules describes all modules of the program, sorted by name. api is nil if the node runs no gateway, and then no routes are
 // listed. nodeStatus is nil if no node runs.
-func describeModules(s *settings.Settings, api *web.API, nodeStatus *admin.NodeStatus) []moduleDescription {
+func describeModules(s *settings.Settings, api *httpapi.API, nodeStatus *admin.NodeStatus) []moduleDescription {
 	var list []moduleDescription
 	declared := kernel.Declare(s.Program.Modules)
 	tenant := s.Program.Tenant()

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
 
@@ -23,9 +24,9 @@ func TestDescribeShowsWhoMayUseARoute(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, writeModuleDescriptions(&out, []moduleDescription{{Routes: []admin.RouteDescription{
 		{Method: "GET", Path: "/a", Public: true},
-		admin.DescribeRoute(web.RouteInfo{Method: "GET", Path: "/b", Access: web.Public, Knows: true}),
-		admin.DescribeRoute(web.RouteInfo{Method: "GET", Path: "/c"}),
-		admin.DescribeRoute(web.RouteInfo{Method: "GET", Path: "/d", Roles: "editor,admin"}),
+		admin.DescribeRoute(httpapi.RouteInfo{Method: "GET", Path: "/b", Access: web.Public, Knows: true}),
+		admin.DescribeRoute(httpapi.RouteInfo{Method: "GET", Path: "/c"}),
+		admin.DescribeRoute(httpapi.RouteInfo{Method: "GET", Path: "/d", Roles: "editor,admin"}),
 	}}}))
 	require.Contains(t, out.String(), `
   route  GET /a  public

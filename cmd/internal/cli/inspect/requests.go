@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/transport/contract"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
@@ -46,11 +46,11 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 			case failedOnly && slowOnly, failedOnly && refusedOnly, slowOnly && refusedOnly:
 				return exit.UsageError(c, "--failed, --slow and --refused exclude each other: use one of them, or none to list all requests")
 			case failedOnly:
-				q.Set("kind", web.Failed)
+				q.Set("kind", httpapi.Failed)
 			case slowOnly:
-				q.Set("kind", web.Slow)
+				q.Set("kind", httpapi.Slow)
 			case refusedOnly:
-				q.Set("kind", web.Refused)
+				q.Set("kind", httpapi.Refused)
 			}
 			if route != "" {
 				q.Set("route", route)
@@ -109,7 +109,7 @@ func noResponseError(l admin.RequestList, key string) error {
 	return nil
 }
 
-func writeRequests(w io.Writer, list []web.Request) error {
+func writeRequests(w io.Writer, list []httpapi.Request) error {
 	t := cmdutil.NewTenantTable("ROUTE", "TIME", "METHOD", "ROUTE", "STATUS", "CODE", "TOOK", "MOST OF IT IN", "TRACE")
 	for _, r := range list {
 		t.Row(r.Tenant, terminal.Timestamp(r.Time), r.Method, r.Route, formatStatusCode(r.Status), cmdutil.OrDash(r.Code), cmdutil.FormatShortDuration(r.Took), describeSlowestPart(r), r.TraceID)
@@ -135,7 +135,7 @@ func writeEventsOfRequests(w io.Writer, l admin.RequestList) error {
 
 // describeSlowestPart says where most of a request's time went. That is "the client" if waiting for the HTTP client took more than half, and
 // otherwise the slowest call to a module.
-func describeSlowestPart(r web.Request) string {
+func describeSlowestPart(r httpapi.Request) string {
 	if client := r.Waited + r.Read; client > r.Took/2 {
 		return "the client " + cmdutil.FormatShortDuration(client)
 	}
@@ -169,7 +169,7 @@ func writeTrace(w io.Writer, e program.CommandEnvironment, l admin.RequestList, 
 }
 
 // writeRequest prints the facts about one request.
-func writeRequest(w io.Writer, r web.Request) error {
+func writeRequest(w io.Writer, r httpapi.Request) error {
 	t := terminal.NewTable()
 	for _, row := range [][2]string{
 		{"request", r.Method + " " + r.Path}, {"route", r.Route}, {"at", r.Time.UTC().Format(time.RFC3339Nano)},
@@ -184,7 +184,7 @@ func writeRequest(w io.Writer, r web.Request) error {
 }
 
 // formatRequestTime formats a request's duration, and the part of it that was spent waiting for the client.
-func formatRequestTime(r web.Request) string {
+func formatRequestTime(r httpapi.Request) string {
 	text := cmdutil.FormatShortDuration(r.Took)
 	if r.Waited > 0 {
 		text += ", of which " + cmdutil.FormatShortDuration(r.Waited) + " until the body had arrived"

@@ -11,16 +11,16 @@ import (
 	"holon/cmd/internal/node/timeline"
 	"holon/cmd/internal/program"
 	"holon/transport/contract"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // If a request was slow because of its client, the output names the client.
 func TestSlowClientsAreNamed(t *testing.T) {
 	t.Parallel()
-	r := web.Request{Method: "GET", Route: "shop", Path: "/shop/file", Status: 200, Took: 19 * time.Second, Waited: time.Second, Read: 17 * time.Second,
+	r := httpapi.Request{Method: "GET", Route: "shop", Path: "/shop/file", Status: 200, Took: 19 * time.Second, Waited: time.Second, Read: 17 * time.Second,
 		Calls: []contract.Call{{Method: "user.exists", Took: time.Second}}}
 	var out strings.Builder
-	require.NoError(t, writeRequests(&out, []web.Request{r}))
+	require.NoError(t, writeRequests(&out, []httpapi.Request{r}))
 	require.Contains(t, out.String(), "19s   the client 18s")
 	out.Reset()
 	require.NoError(t, writeRequest(&out, r))
@@ -33,8 +33,8 @@ func TestSlowClientsAreNamed(t *testing.T) {
 func TestWriteTraceOfARecord(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	record := web.Request{
-		Time: time.Date(2026, 11, 23, 5, 6, 7, 0, time.UTC), Kind: web.Failed, Method: "POST", Route: "/orders", Path: "/orders",
+	record := httpapi.Request{
+		Time: time.Date(2026, 11, 23, 5, 6, 7, 0, time.UTC), Kind: httpapi.Failed, Method: "POST", Route: "/orders", Path: "/orders",
 		Status: 504, Code: "deadline_exceeded", Why: "the work was not done", Took: 10 * time.Second, TraceID: "4bf9", RequestID: "01a2", Subject: "ada",
 		Calls: []contract.Call{
 			{Method: "user.exists", Place: "local", Start: time.Millisecond, Took: 2500 * time.Millisecond, Code: "ok"},

@@ -22,7 +22,7 @@ import (
 	"holon/modules/order"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -170,7 +170,7 @@ func TestFailureAnalyzer(t *testing.T) {
 	t.Parallel()
 	began := time.Now()
 	request := func(second, status int, code string, calls ...string) failedRequest {
-		q := web.Request{Time: began.Add(time.Duration(second) * time.Second), Took: time.Second, Method: "POST", Route: "/orders", Status: status, Code: code}
+		q := httpapi.Request{Time: began.Add(time.Duration(second) * time.Second), Took: time.Second, Method: "POST", Route: "/orders", Status: status, Code: code}
 		for _, call := range calls {
 			fields := strings.Fields(call)
 			q.Calls = append(q.Calls, contract.Call{Caller: contract.Caller(fields[0]), Method: fields[1], Code: fields[2]})

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // gatewayRequestCapacity is how many failed requests the gateway remembers.
@@ -40,7 +40,7 @@ type failedRequest struct {
 // poll fetches the requests that have failed since the previous poll.
 func (f *failureCollector) poll(ctx context.Context) error {
 	var list admin.RequestList
-	if err := f.gateway.Get(ctx, fmt.Sprintf("/requests?kind=%s&limit=%d", web.Failed, admin.MaxRows), &list); err != nil {
+	if err := f.gateway.Get(ctx, fmt.Sprintf("/requests?kind=%s&limit=%d", httpapi.Failed, admin.MaxRows), &list); err != nil {
 		return fmt.Errorf("list the failed requests: %w", err)
 	}
 	seen, before := make(map[string]bool, len(list.Items)), len(f.requests)
@@ -54,7 +54,7 @@ func (f *failureCollector) poll(ctx context.Context) error {
 }
 
 // newFailedRequest finds the calls that made a request fail, from the gateway's record of the request.
-func newFailedRequest(q web.Request) failedRequest {
+func newFailedRequest(q httpapi.Request) failedRequest {
 	f := failedRequest{FailedRequestGroup: FailedRequestGroup{Route: q.Method + " " + q.Route, Status: q.Status, Code: q.Code}, began: q.Time, ended: q.Time.Add(q.Took), reason: q.Why}
 	// Find the call that caused the failure, starting at the gateway. If a caller's last call failed, that call is the cause, and the
 	// search continues in the called module. Canceled calls are skipped. The calls are sorted by their end time.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -20,7 +21,7 @@ type apiSocket struct {
 	setting, addr string
 	file          *os.File
 	// fallbackServer responds with 503 while no node runs. It is nil otherwise.
-	fallbackServer *web.Server
+	fallbackServer *httpapi.Server
 }
 
 // open listens on a new address, and closes the previous socket. The argument setting is the configured value of http.addr. If it is
@@ -58,8 +59,8 @@ func (s *apiSocket) startServing503(reason string) error {
 	}
 	problem := status.New(status.Unavailable, "program_not_running", "%s", reason).
 		With(status.DetailHint, "the reason is in the developer's terminal; the program starts again at the next change of its source")
-	s.fallbackServer = web.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { web.WriteProblem(w, r, problem) }),
-		web.DefaultLimits(), slog.New(slog.DiscardHandler))
+	s.fallbackServer = httpapi.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { web.WriteProblem(w, r, problem) }),
+		httpapi.DefaultLimits(), slog.New(slog.DiscardHandler))
 	s.fallbackServer.StartDrain()
 	s.fallbackServer.Start(ln, func(error) {})
 	return nil

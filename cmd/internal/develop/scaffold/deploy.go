@@ -59,7 +59,7 @@ type ModuleRequirements struct {
 	// HasRequiredSettings is true if the module has invalid settings without its secrets. Every node then needs them,
 	// because each node validates the settings of all modules.
 	HasRequiredSettings bool
-	// HasSurface is true if the module defines HTTP routes (a web.Surface) that run on the gateway's node. These routes may read the
+	// HasSurface is true if the module defines HTTP routes (a httpapi.Surface) that run on the gateway's node. These routes may read the
 	// module's settings, so the gateway needs this module's secrets too.
 	HasSurface bool
 }

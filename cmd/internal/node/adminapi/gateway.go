@@ -22,18 +22,18 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/modules/gateway/gatewayfx"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
-	"holon/transport/web"
 )
 
 // GatewayHandler shows and reloads the routes of a node's gateway, and sends test requests.
 type GatewayHandler struct {
 	Settings *settings.Settings
 	// API, Routes and Recorder are nil if this node does not run the gateway.
-	API      *web.API
+	API      *httpapi.API
 	Routes   *gatewayfx.Routes
-	Recorder *web.Recorder
+	Recorder *httpapi.Recorder
 	// Timelines keeps each test request, so that the console can show it later.
 	Timelines *timeline.Store
 	Guards    *balance.Guards

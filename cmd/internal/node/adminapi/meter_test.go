@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // branch returns a local call whose start and end are given in milliseconds.
@@ -36,12 +36,12 @@ func unavailable(b contract.Branch) contract.Branch {
 }
 
 // sample returns a request of 100 ms that calls a.run, which makes the given calls.
-func sample(inside ...contract.Branch) web.Sample {
-	return web.Sample{Status: 200, Took: 100 * time.Millisecond, Tree: contract.Tree{Calls: []contract.Branch{branch("gateway", "a.run", 0, 99, inside...)}}}
+func sample(inside ...contract.Branch) httpapi.Sample {
+	return httpapi.Sample{Status: 200, Took: 100 * time.Millisecond, Tree: contract.Tree{Calls: []contract.Branch{branch("gateway", "a.run", 0, 99, inside...)}}}
 }
 
-func routeSamples(path string, good ...web.Sample) web.RouteSamples {
-	return web.RouteSamples{Method: "GET", Route: path, Good: good, Largest: good[0]}
+func routeSamples(path string, good ...httpapi.Sample) httpapi.RouteSamples {
+	return httpapi.RouteSamples{Method: "GET", Route: path, Good: good, Largest: good[0]}
 }
 
 func TestMeterForecast(t *testing.T) {
@@ -51,7 +51,7 @@ func TestMeterForecast(t *testing.T) {
 	first, last := branch("a", "c.get", 0, 3), branch("a", "c.get", 3, 6)
 	first.Served, last.Served, last.Again = time.Millisecond, time.Millisecond, 8
 	for name, c := range map[string]struct {
-		request     web.Sample
+		request     httpapi.Sample
 		remoteCalls time.Duration
 		baseTime    time.Duration
 	}{
@@ -66,7 +66,7 @@ func TestMeterForecast(t *testing.T) {
 		"beyond the tree's limit": {sample(counted), 7, 100},
 		"long loop, now local":    {sample(first, last), 0, 80},
 	} {
-		m := meter.AnalyzeRouteCalls([]web.RouteSamples{routeSamples("/", c.request)}, meter.AssumedModuleLayout{Nodes: [][]string{{"a", "c", "gateway"}, {"b"}}, RTT: 10 * time.Millisecond}, false)
+		m := meter.AnalyzeRouteCalls([]httpapi.RouteSamples{routeSamples("/", c.request)}, meter.AssumedModuleLayout{Nodes: [][]string{{"a", "c", "gateway"}, {"b"}}, RTT: 10 * time.Millisecond}, false)
 		require.Equal(t, c.baseTime*time.Millisecond+c.remoteCalls*(m.RTT+m.RemoteCallOverhead), m.Routes[0].Forecast, name)
 		require.Equal(t, name == "not reported", len(m.Routes[0].UnreportedModules) > 0, name)
 	}
@@ -78,10 +78,10 @@ func TestMeterNeeds(t *testing.T) {
 	r := routeSamples("/",
 		sample(append(retried, unavailable(branch("a", "tips.get", 4, 5)))...),
 		sample(branch("a", "b.get", 0, 1), branch("a", "rare.get", 2, 3), branch("a", "tips.get", 4, 7, branch("tips", "stock.get", 1, 2))))
-	r.Failed = []web.Sample{sample(unavailable(branch("a", "b.get", 0, 1)), branch("a", "alarm.ring", 2, 3))}
+	r.Failed = []httpapi.Sample{sample(unavailable(branch("a", "b.get", 0, 1)), branch("a", "alarm.ring", 2, 3))}
 	r.Failed[0].Status = 503
 	got := make(map[string]string)
-	for _, n := range meter.AnalyzeRouteCalls([]web.RouteSamples{r}, meter.AssumedModuleLayout{}, false).Routes[0].Needs {
+	for _, n := range meter.AnalyzeRouteCalls([]httpapi.RouteSamples{r}, meter.AssumedModuleLayout{}, false).Routes[0].Needs {
 		got[n.Module] = n.When + " by " + n.Calls[0].Caller
 	}
 	require.Equal(t, map[string]string{
@@ -90,16 +90,16 @@ func TestMeterNeeds(t *testing.T) {
 
 	cached := routeSamples("/", sample(branch("a", "b.get", 0, 1)), sample(unavailable(branch("a", "b.get", 0, 1))))
 	need := func() string {
-		return meter.AnalyzeRouteCalls([]web.RouteSamples{cached}, meter.AssumedModuleLayout{}, false).Routes[0].Needs[1].When
+		return meter.AnalyzeRouteCalls([]httpapi.RouteSamples{cached}, meter.AssumedModuleLayout{}, false).Routes[0].Needs[1].When
 	}
-	cached.Failed = []web.Sample{sample(unavailable(branch("a", "b.get", 0, 1)), unavailable(branch("a", "c.get", 2, 3)))}
+	cached.Failed = []httpapi.Sample{sample(unavailable(branch("a", "b.get", 0, 1)), unavailable(branch("a", "c.get", 2, 3)))}
 	cached.Failed[0].Status = 503
 	require.Equal(t, admin.NeedOptional, need(), "the request may have failed for want of c")
 	cached.Failed = r.Failed
 	require.Equal(t, admin.NeedAlways, need(), "one request did without b, but another could not")
 
 	r.Good, r.Largest = nil, r.Failed[0]
-	failing := meter.AnalyzeRouteCalls([]web.RouteSamples{r}, meter.AssumedModuleLayout{}, false).Routes[0]
+	failing := meter.AnalyzeRouteCalls([]httpapi.RouteSamples{r}, meter.AssumedModuleLayout{}, false).Routes[0]
 	require.True(t, failing.Failing)
 	require.Equal(t, admin.NeedAlways, failing.Needs[2].When)
 }
@@ -112,14 +112,14 @@ func TestMeterLoopsAndCycles(t *testing.T) {
 	}
 	loop := routeSamples("/loop", sample(row[:2]...))
 	loop.Largest = sample(row...)
-	routes := []web.RouteSamples{loop, routeSamples("/four", sample(row[:4]...)), routeSamples("/self", sample(branch("a", "a.get", 0, 1)))}
+	routes := []httpapi.RouteSamples{loop, routeSamples("/four", sample(row[:4]...)), routeSamples("/self", sample(branch("a", "a.get", 0, 1)))}
 	m := meter.AnalyzeRouteCalls(routes, meter.AssumedModuleLayout{}, false)
 	require.Len(t, m.Loops, 1, "b calls c.get once in each of its calls")
 	require.Equal(t, "in GET /loop, a calls b.get up to 5 times in a row", m.Loops[0].Text)
 	require.Equal(t, admin.CallsPerRequest{Median: 5, Max: 11}, m.Routes[1].Calls)
 	require.Empty(t, m.Cycles)
 
-	back := web.Sample{Status: 200, Tree: contract.Tree{Calls: []contract.Branch{branch("gateway", "c.run", 0, 3, branch("c", "a.get", 1, 2))}}}
+	back := httpapi.Sample{Status: 200, Tree: contract.Tree{Calls: []contract.Branch{branch("gateway", "c.run", 0, 3, branch("c", "a.get", 1, 2))}}}
 	m = meter.AnalyzeRouteCalls(append(routes, routeSamples("/back", back)), meter.AssumedModuleLayout{}, false)
 	require.Len(t, m.Cycles, 1)
 	require.Equal(t, "a → b → c → a: a calls b.get in GET /four, and b calls c.get in GET /four, and c calls a.get in GET /back", m.Cycles[0].Text)
@@ -136,7 +136,7 @@ func TestMeterDoesNotCountOtherRepeatsAsLoops(t *testing.T) {
 		own = append(own, branch("a", "a.item", i, i+1))
 		through = append(through, branch("a", "a.item", i, i+1, branch("a", "b.get", 0, 1)))
 	}
-	m := meter.AnalyzeRouteCalls([]web.RouteSamples{
+	m := meter.AnalyzeRouteCalls([]httpapi.RouteSamples{
 		routeSamples("/retries", sample(retries...)), routeSamples("/own", sample(own...)), routeSamples("/through", sample(through...)),
 	}, meter.AssumedModuleLayout{}, false)
 	require.Len(t, m.Loops, 1)
@@ -148,8 +148,8 @@ func TestMeterDropsOlderSamples(t *testing.T) {
 	large := sample(slices.Repeat([]contract.Branch{branch("a", "b.get", 0, 1)}, 100)...)
 	latest := large
 	latest.Status = 201
-	routes := []web.RouteSamples{
-		routeSamples("/large", append(slices.Repeat([]web.Sample{large}, 15), latest)...), routeSamples("/small", slices.Repeat([]web.Sample{sample()}, 16)...),
+	routes := []httpapi.RouteSamples{
+		routeSamples("/large", append(slices.Repeat([]httpapi.Sample{large}, 15), latest)...), routeSamples("/small", slices.Repeat([]httpapi.Sample{sample()}, 16)...),
 	}
 	body := encodeSamples(routes, 80_000)
 	require.Less(t, len(body), 80_000)
@@ -162,7 +162,7 @@ func TestMeterDropsOlderSamples(t *testing.T) {
 func TestMeterPlacesModulesOfOtherReleases(t *testing.T) {
 	t.Parallel()
 	p := program.Program{Modules: []kernel.Module{{Name: "gateway"}, {Name: "a"}}}
-	nodes, err := addCalledModulesToProgram(p, []web.RouteSamples{routeSamples("/", sample(branch("a", "newer.get", 0, 1)))}).AssignModulesToNodes(nil)
+	nodes, err := addCalledModulesToProgram(p, []httpapi.RouteSamples{routeSamples("/", sample(branch("a", "newer.get", 0, 1)))}).AssignModulesToNodes(nil)
 	require.NoError(t, err)
 	require.Equal(t, [][]string{{"gateway"}, {"a"}, {"newer"}}, nodes)
 }

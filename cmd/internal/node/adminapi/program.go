@@ -10,15 +10,15 @@ import (
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/settings"
 	"holon/modules/gateway/gatewayfx"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
-	"holon/transport/web"
 )
 
 // ProgramHandler lists what a program's modules declare: routes, methods and topics.
 type ProgramHandler struct {
 	Settings *settings.Settings
 	// API and Routes are nil if this node does not run the gateway.
-	API    *web.API
+	API    *httpapi.API
 	Routes *gatewayfx.Routes
 	Public *ports.PublicPort
 }

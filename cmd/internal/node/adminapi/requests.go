@@ -14,8 +14,8 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/timeline"
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
-	"holon/transport/web"
 )
 
 // RequestHandler lists the requests that a node keeps, and shows one request with the parts from all nodes.
@@ -23,7 +23,7 @@ type RequestHandler struct {
 	Node  string
 	Store *timeline.Store
 	// Recorder is nil if this node does not run the gateway.
-	Recorder *web.Recorder
+	Recorder *httpapi.Recorder
 	View     func() *cluster.View
 	Auth     *Auth
 }
@@ -41,7 +41,7 @@ const (
 // Given an event key, it lists only the requests that have led to an event with that key. A tenant then selects the events,
 // because the request of a webhook has none.
 func (h *RequestHandler) listRequests(r *http.Request, forward *requestForwarder, eventLog *EventHandler) (any, error) {
-	var f web.Filter
+	var f httpapi.Filter
 	var key, tenant string
 	params := map[string]*string{"kind": &f.Kind, "route": &f.Route, "trace_id": &f.TraceID, "key": &key, "tenant": &tenant}
 	limit, err := admin.ParseListQuery(r.URL.Query(), params)
@@ -49,11 +49,11 @@ func (h *RequestHandler) listRequests(r *http.Request, forward *requestForwarder
 	switch {
 	case err != nil:
 		return nil, err
-	case !slices.Contains([]string{"", web.Failed, web.Slow, web.Refused}, f.Kind):
-		return nil, status.New(status.Invalid, "", "kind must be %s, %s or %s, not %.64q", web.Failed, web.Slow, web.Refused, f.Kind)
+	case !slices.Contains([]string{"", httpapi.Failed, httpapi.Slow, httpapi.Refused}, f.Kind):
+		return nil, status.New(status.Invalid, "", "kind must be %s, %s or %s, not %.64q", httpapi.Failed, httpapi.Slow, httpapi.Refused, f.Kind)
 	case f.TraceID != "":
 		list.Items, list.Timeline = h.collectTrace(r, f.TraceID, forward)
-		list.Items = slices.DeleteFunc(list.Items, func(q web.Request) bool {
+		list.Items = slices.DeleteFunc(list.Items, func(q httpapi.Request) bool {
 			return cmp.Or(f.Kind, q.Kind) != q.Kind || cmp.Or(f.Route, q.Route) != q.Route
 		})
 	case h.Recorder == nil:
@@ -64,20 +64,20 @@ func (h *RequestHandler) listRequests(r *http.Request, forward *requestForwarder
 			list.Items = append(list.Items, h.Store.Requests(f.Kind, f.Route)...)
 		}
 		// A recent failure is both in the Recorder and in the store. The store's times have only their wall clock reading.
-		slices.SortFunc(list.Items, func(a, b web.Request) int {
+		slices.SortFunc(list.Items, func(a, b httpapi.Request) int {
 			return cmp.Or(cmp.Compare(b.Time.UnixNano(), a.Time.UnixNano()), cmp.Compare(b.RequestID, a.RequestID))
 		})
-		list.Items = slices.CompactFunc(list.Items, func(a, b web.Request) bool { return a.RequestID == b.RequestID })
+		list.Items = slices.CompactFunc(list.Items, func(a, b httpapi.Request) bool { return a.RequestID == b.RequestID })
 	}
 	if key != "" {
 		err = addEvents(r.Context(), &list, eventLog, limit, admin.Selection{Key: key, Tenant: tenant})
-		list.Items = slices.DeleteFunc(list.Items, func(q web.Request) bool {
+		list.Items = slices.DeleteFunc(list.Items, func(q httpapi.Request) bool {
 			return !slices.ContainsFunc(list.Events, func(e admin.NodeEvent) bool { return e.TraceID() == q.TraceID })
 		})
 	} else if tenant != "" {
-		list.Items = slices.DeleteFunc(list.Items, func(q web.Request) bool { return q.Tenant != tenant })
+		list.Items = slices.DeleteFunc(list.Items, func(q httpapi.Request) bool { return q.Tenant != tenant })
 	}
-	list.Items = append([]web.Request{}, list.Items[:min(len(list.Items), limit)]...)
+	list.Items = append([]httpapi.Request{}, list.Items[:min(len(list.Items), limit)]...)
 	if key == "" && list.KeepsAll {
 		err = addFailingEvents(r.Context(), &list, eventLog, f.TraceID)
 	}
@@ -105,7 +105,7 @@ func addFailingEvents(ctx context.Context, list *admin.RequestList, eventLog *Ev
 	}
 	list.Events = slices.DeleteFunc(list.Events, func(e admin.NodeEvent) bool {
 		if list.Timeline == nil {
-			return !slices.ContainsFunc(list.Items, func(q web.Request) bool { return q.TraceID == e.TraceID() })
+			return !slices.ContainsFunc(list.Items, func(q httpapi.Request) bool { return q.TraceID == e.TraceID() })
 		}
 		hasSameKey := func(s admin.TimelineStep) bool { return s.Key == e.Key && s.Tenant == e.Tenant }
 		return e.TraceID() != traceID && !slices.ContainsFunc(list.Timeline.Steps, hasSameKey)
@@ -114,7 +114,7 @@ func addFailingEvents(ctx context.Context, list *admin.RequestList, eventLog *Ev
 }
 
 // collectTrace asks all nodes for their parts of a trace, and joins them.
-func (h *RequestHandler) collectTrace(r *http.Request, traceID string, forward *requestForwarder) ([]web.Request, *admin.Timeline) {
+func (h *RequestHandler) collectTrace(r *http.Request, traceID string, forward *requestForwarder) ([]httpapi.Request, *admin.Timeline) {
 	ctx, cancel := context.WithTimeout(r.Context(), tracePartTimeout)
 	defer cancel()
 	requester, trusted := h.Auth.authenticate(r)
@@ -142,7 +142,7 @@ func (h *RequestHandler) servePart(r *http.Request) (any, error) {
 	_, trusted := h.Auth.authenticate(r)
 	part := h.Store.Part(traceID, h.Node, trusted)
 	if h.Recorder != nil && traceID != "" && len(part.Exchanges) == 0 {
-		for _, record := range timeline.RedactPaths(h.Recorder.List(web.Filter{TraceID: traceID}), trusted) {
+		for _, record := range timeline.RedactPaths(h.Recorder.List(httpapi.Filter{TraceID: traceID}), trusted) {
 			part.Exchanges = append(part.Exchanges, admin.KeptExchange{Record: record, HasToken: record.Subject != ""})
 		}
 	}

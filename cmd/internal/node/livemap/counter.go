@@ -10,8 +10,8 @@ import (
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
-	"holon/transport/web"
 )
 
 // CounterCollector reads the traffic counters of the local node.
@@ -31,7 +31,7 @@ type CounterCollector struct {
 	// Unjoined returns the replicas whose events this cluster's watchers miss. The field may be nil.
 	Unjoined func() []admin.UnjoinedReplicas
 	// API and Routes are nil if the node has no gateway.
-	API    *web.API
+	API    *httpapi.API
 	Routes *gatewayfx.Routes
 }
 

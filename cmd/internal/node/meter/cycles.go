@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"holon/cmd/internal/admin"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // callGraph has the calls between modules, indexed by the calling module and then the called module.
@@ -21,7 +21,7 @@ type callGraphEdge struct {
 	routes []string
 }
 
-func (g callGraph) addRoute(route string, samples []web.Sample) {
+func (g callGraph) addRoute(route string, samples []httpapi.Sample) {
 	for _, b := range allCalls(samples...) {
 		from, to := string(b.Caller), b.Module()
 		if g[from] == nil {

@@ -14,12 +14,12 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/transport/contract"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // AnalyzeRouteCalls summarizes the sampled requests of all gateways by route. It also forecasts each route's latency for an assumed assignment
 // of modules to nodes. If withTrees is true, each route includes the call tree of the request with the most calls.
-func AnalyzeRouteCalls(samples []web.RouteSamples, p AssumedModuleLayout, withTrees bool) admin.RouteCallReport {
+func AnalyzeRouteCalls(samples []httpapi.RouteSamples, p AssumedModuleLayout, withTrees bool) admin.RouteCallReport {
 	m := admin.RouteCallReport{Placement: p.Nodes, RTT: p.RTT, RemoteCallOverhead: remoteCallOverhead, Routes: []admin.RouteCallSummary{}, Loops: []admin.RepeatedCall{}}
 	calls := make(callGraph)
 	for _, r := range mergeByRoute(samples) {
@@ -36,7 +36,7 @@ func AnalyzeRouteCalls(samples []web.RouteSamples, p AssumedModuleLayout, withTr
 }
 
 // CalledModules returns the modules that are called in the samples, sorted by name.
-func CalledModules(samples []web.RouteSamples) []string {
+func CalledModules(samples []httpapi.RouteSamples) []string {
 	var calls []contract.Branch
 	for _, r := range samples {
 		calls = append(calls, allCalls(allSamples(r)...)...)
@@ -44,13 +44,13 @@ func CalledModules(samples []web.RouteSamples) []string {
 	return calleeModules(calls)
 }
 
-func allSamples(r web.RouteSamples) []web.Sample {
-	return slices.Concat(r.Good, r.Failed, []web.Sample{r.Largest})
+func allSamples(r httpapi.RouteSamples) []httpapi.Sample {
+	return slices.Concat(r.Good, r.Failed, []httpapi.Sample{r.Largest})
 }
 
 // mergeByRoute merges the samples that several gateways have of the same route. The result is sorted by path and method.
-func mergeByRoute(samples []web.RouteSamples) (out []web.RouteSamples) {
-	compareRoutes := func(a, b web.RouteSamples) int {
+func mergeByRoute(samples []httpapi.RouteSamples) (out []httpapi.RouteSamples) {
+	compareRoutes := func(a, b httpapi.RouteSamples) int {
 		return cmp.Or(strings.Compare(a.Route, b.Route), strings.Compare(a.Method, b.Method))
 	}
 	for _, r := range slices.SortedFunc(slices.Values(samples), compareRoutes) {
@@ -70,7 +70,7 @@ func mergeByRoute(samples []web.RouteSamples) (out []web.RouteSamples) {
 
 // summarizeRoute computes the call counts, latency and dependencies of one HTTP route. It uses the successful sampled requests, or the
 // failed requests if none succeeded.
-func summarizeRoute(r web.RouteSamples, p AssumedModuleLayout) admin.RouteCallSummary {
+func summarizeRoute(r httpapi.RouteSamples, p AssumedModuleLayout) admin.RouteCallSummary {
 	out := admin.RouteCallSummary{Route: r.Method + " " + r.Route, Module: r.Module, Requests: r.Requests, Failing: len(r.Good) == 0}
 	latest := r.Good
 	if out.Failing {
@@ -81,12 +81,12 @@ func summarizeRoute(r web.RouteSamples, p AssumedModuleLayout) admin.RouteCallSu
 		for _, s := range all {
 			n.Max = max(n.Max, measure(s.Tree))
 		}
-		n.Median = median(latest, func(s web.Sample) int { return measure(s.Tree) })
+		n.Median = median(latest, func(s httpapi.Sample) int { return measure(s.Tree) })
 		return n
 	}
 	out.Calls, out.SequentialCalls = count(contract.Tree.Count), count(contract.Tree.Depth)
-	out.Took = median(latest, func(s web.Sample) time.Duration { return s.Took })
-	out.Forecast = median(latest, func(s web.Sample) time.Duration { return max(s.Took+p.forecastExtraLatency(s.Tree), 0) })
+	out.Took = median(latest, func(s httpapi.Sample) time.Duration { return s.Took })
+	out.Forecast = median(latest, func(s httpapi.Sample) time.Duration { return max(s.Took+p.forecastExtraLatency(s.Tree), 0) })
 
 	// Find the modules that did not report their nested calls. Ignore failed calls, because the called node may not have responded at
 	// all.
@@ -98,9 +98,9 @@ func summarizeRoute(r web.RouteSamples, p AssumedModuleLayout) admin.RouteCallSu
 	return out
 }
 
-func succeeded(s web.Sample) bool { return s.Status < http.StatusBadRequest }
+func succeeded(s httpapi.Sample) bool { return s.Status < http.StatusBadRequest }
 
-func median[T cmp.Ordered](samples []web.Sample, measure func(web.Sample) T) (middle T) {
+func median[T cmp.Ordered](samples []httpapi.Sample, measure func(httpapi.Sample) T) (middle T) {
 	if len(samples) == 0 {
 		return middle
 	}
@@ -113,7 +113,7 @@ func median[T cmp.Ordered](samples []web.Sample, measure func(web.Sample) T) (mi
 }
 
 // allCalls returns the calls in the trees of the samples, at every depth. Each call is followed by those made inside it.
-func allCalls(samples ...web.Sample) (calls []contract.Branch) {
+func allCalls(samples ...httpapi.Sample) (calls []contract.Branch) {
 	for _, s := range samples {
 		calls = appendCalls(calls, s.Tree, nil)
 	}

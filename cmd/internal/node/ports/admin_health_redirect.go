@@ -6,21 +6,21 @@ import (
 	"net/http"
 	"time"
 
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // The admin and health ports allow few connections, because the node reserves only reservedFiles file descriptors for its own use.
 
 // adminLimits returns the limits of the admin port, which only the local machine can reach.
-func adminLimits() web.Limits {
-	l := web.DefaultLimits()
+func adminLimits() httpapi.Limits {
+	l := httpapi.DefaultLimits()
 	l.MaxConns, l.IdleGrace = 40, 0
 	return l
 }
 
 // healthLimits returns the limits of the health port. Probes use short connections, and no single client may occupy all of them.
-func healthLimits() web.Limits {
-	l := web.DefaultLimits()
+func healthLimits() httpapi.Limits {
+	l := httpapi.DefaultLimits()
 	l.MaxConns, l.MaxConnsPerAddress, l.IdleTimeout, l.IdleGrace = 64, 10, 5*time.Second, 0
 	return l
 }
@@ -36,7 +36,7 @@ type SecondaryPort struct {
 	opener     *Opener
 	name, addr string
 	// web is nil if the port is not configured.
-	web *web.Server
+	web *httpapi.Server
 	// recordAddr is called with the port's address once it is open. It may be nil.
 	recordAddr func(addr string) error
 }
@@ -44,26 +44,26 @@ type SecondaryPort struct {
 // NewAdminPort returns the server of the admin port, not yet started. Once the port is open, the server passes its address to recordAddr, so
 // that CLI commands can find the node.
 func (o *Opener) NewAdminPort(h http.Handler, recordAddr func(addr string) error) *SecondaryPort {
-	return &SecondaryPort{opener: o, name: "admin", addr: o.Settings.Config.Admin.Addr, web: web.NewServer(h, adminLimits(), o.Log), recordAddr: recordAddr}
+	return &SecondaryPort{opener: o, name: "admin", addr: o.Settings.Config.Admin.Addr, web: httpapi.NewServer(h, adminLimits(), o.Log), recordAddr: recordAddr}
 }
 
 // NewHealthPort returns the health port. The port opens only if it has a configured address or an inherited socket.
 func (o *Opener) NewHealthPort(h http.Handler) *SecondaryPort {
 	s := &SecondaryPort{opener: o, name: "health", addr: o.Settings.Config.Health.Addr}
 	if s.addr != "" || len(o.Sockets[s.name]) > 0 {
-		s.web = web.NewServer(h, healthLimits(), o.Log)
+		s.web = httpapi.NewServer(h, healthLimits(), o.Log)
 	}
 	return s
 }
 
 // NewRedirectPort returns the server that redirects plain HTTP to HTTPS. It uses a stricter version of the public port's limits. The server
 // does nothing if h is nil, or if the port has neither a configured address nor an inherited socket.
-func (o *Opener) NewRedirectPort(h http.Handler, limits web.Limits) *SecondaryPort {
+func (o *Opener) NewRedirectPort(h http.Handler, limits httpapi.Limits) *SecondaryPort {
 	s := &SecondaryPort{opener: o, name: Redirect, addr: o.Settings.Config.HTTP.Redirect.Addr}
 	if h != nil && o.isRedirectConfigured() {
-		limits.MaxConns, limits.HTTP2 = min(limits.MaxConns, maxRedirectConns), web.HTTP2Never
+		limits.MaxConns, limits.HTTP2 = min(limits.MaxConns, maxRedirectConns), httpapi.HTTP2Never
 		limits.IdleGrace /= 2 // a client that has just connected still gets its response within the step's stop timeout of one second
-		s.web = web.NewServer(h, limits, o.Log)
+		s.web = httpapi.NewServer(h, limits, o.Log)
 	}
 	return s
 }

@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/configs/runtime/loader"
 	"holon/modules/runtime/kernel"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // TestRedirectStops checks that the stop waits for the request of a client that has just connected.
@@ -24,7 +24,7 @@ func TestRedirectStops(t *testing.T) {
 	require.NoError(t, err)
 	o := &Opener{Settings: &settings.Settings{Loaded: loaded}, Ports: new(kernel.Ports), Log: slog.New(slog.DiscardHandler)}
 	o.Settings.Config.HTTP.Redirect.Addr = "127.0.0.1:0"
-	limits := web.DefaultLimits()
+	limits := httpapi.DefaultLimits()
 	limits.IdleGrace = time.Minute
 	s := o.NewRedirectPort(http.RedirectHandler("https://shop.example.com/", http.StatusPermanentRedirect), limits)
 	require.NoError(t, s.Start(t.Context()))

@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // PublicPort is the port of the public API. On a node without a gateway it stays closed, and its methods do nothing.
@@ -17,8 +17,8 @@ type PublicPort struct {
 	KeepClosed bool
 
 	opener    *Opener
-	server    *web.Server
-	limits    web.Limits
+	server    *httpapi.Server
+	limits    httpapi.Limits
 	hasTLS    bool
 	listeners []net.Listener
 	// redirectFiles is the number of file descriptors reserved for the redirect port.
@@ -29,7 +29,7 @@ type PublicPort struct {
 
 // NewPublicPort creates the port of the public API, without opening it. api is nil on a node without a gateway. If necessary, the connection
 // limit is lowered to leave moduleFiles file descriptors for the modules.
-func (o *Opener) NewPublicPort(api *web.API, limits web.Limits, tlsConfig *tls.Config, moduleFiles int) (_ *PublicPort, err error) {
+func (o *Opener) NewPublicPort(api *httpapi.API, limits httpapi.Limits, tlsConfig *tls.Config, moduleFiles int) (_ *PublicPort, err error) {
 	p := &PublicPort{opener: o, hasTLS: tlsConfig != nil}
 	if api == nil {
 		return p, nil
@@ -40,7 +40,7 @@ func (o *Opener) NewPublicPort(api *web.API, limits web.Limits, tlsConfig *tls.C
 	if limits.MaxConns, err = publicConnLimit(o.Log, limits.MaxConns, moduleFiles+p.redirectFiles); err != nil {
 		return nil, err
 	}
-	p.server, p.limits = web.NewServer(api, limits, o.Log), limits
+	p.server, p.limits = httpapi.NewServer(api, limits, o.Log), limits
 	if p.hasTLS {
 		p.server.EnableTLS(tlsConfig)
 	}
@@ -62,10 +62,10 @@ func (p *PublicPort) WarnIfFileLimitTooLow(moduleFiles int) {
 }
 
 // Limits returns the limits that apply to the public API.
-func (p *PublicPort) Limits() web.Limits { return p.limits }
+func (p *PublicPort) Limits() httpapi.Limits { return p.limits }
 
 // Server returns the HTTP server, or nil if the node has no gateway.
-func (p *PublicPort) Server() *web.Server { return p.server }
+func (p *PublicPort) Server() *httpapi.Server { return p.server }
 
 // RequestsInFlight returns the number of running requests.
 func (p *PublicPort) RequestsInFlight() int {

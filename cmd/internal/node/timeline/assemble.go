@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/tracedetail"
-	"holon/transport/web"
 )
 
 // Assemble joins the nodes' parts of one trace. It returns the trace's requests, newest first, and its time line.
-func Assemble(parts []Part) ([]web.Request, *admin.Timeline) {
+func Assemble(parts []Part) ([]httpapi.Request, *admin.Timeline) {
 	var spans []Span
-	result, requests := new(admin.Timeline), []web.Request{}
+	result, requests := new(admin.Timeline), []httpapi.Request{}
 	for _, p := range parts {
 		spans, result.Causes, result.Exchanges = append(spans, p.Spans...), append(result.Causes, p.Causes...), append(result.Exchanges, p.Exchanges...)
 		result.Dropped, result.Withheld = result.Dropped+p.Dropped, result.Withheld || p.Withheld
@@ -23,7 +23,7 @@ func Assemble(parts []Part) ([]web.Request, *admin.Timeline) {
 	for _, x := range result.Exchanges {
 		requests = append(requests, x.Record)
 	}
-	slices.SortStableFunc(requests, func(a, b web.Request) int { return b.Time.Compare(a.Time) })
+	slices.SortStableFunc(requests, func(a, b httpapi.Request) int { return b.Time.Compare(a.Time) })
 	slices.SortStableFunc(result.Causes, func(a, b admin.FailureCause) int { return a.Time.Compare(b.Time) })
 	result.Complete = slices.ContainsFunc(spans, func(s Span) bool { return s.Kind == admin.StepRequest })
 	if !result.Complete && len(requests) > 0 {
@@ -47,9 +47,9 @@ func Assemble(parts []Part) ([]web.Request, *admin.Timeline) {
 }
 
 // spansOfRecord makes spans of the calls that a gateway has listed for a request, when no node has kept the real spans.
-func spansOfRecord(r web.Request) []Span {
+func spansOfRecord(r httpapi.Request) []Span {
 	spans := []Span{{ID: "request", Began: r.Time, TimelineStep: admin.TimelineStep{Kind: admin.StepRequest, Name: r.Method + " " + r.Route, Took: r.Took}}}
-	if r.Kind == web.Failed {
+	if r.Kind == httpapi.Failed {
 		spans[0].Failure = r.Code
 	}
 	for _, c := range r.Calls {

@@ -10,8 +10,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/configs/runtime/redact"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/tracedetail"
-	"holon/transport/web"
 )
 
 const (
@@ -92,7 +92,7 @@ func truncate(text string) string {
 
 // RedactPaths masks the secrets in the paths of requests. It changes and returns the slice. withPrivate is true for one trace and a
 // reader with the admin token.
-func RedactPaths(requests []web.Request, withPrivate bool) []web.Request {
+func RedactPaths(requests []httpapi.Request, withPrivate bool) []httpapi.Request {
 	for i, r := range requests {
 		if withPrivate {
 			requests[i].Path = redactPath(r.Path, r.Route)
@@ -104,7 +104,7 @@ func RedactPaths(requests []web.Request, withPrivate bool) []web.Request {
 }
 
 // publicPath masks every segment that may be a token, unless the route says what it is.
-func publicPath(r web.Request) string {
+func publicPath(r httpapi.Request) string {
 	return maskSegments(r.Path, r.Route, func(segment string) bool { return !plainSegment.MatchString(segment) || tokenLike.MatchString(segment) })
 }
 

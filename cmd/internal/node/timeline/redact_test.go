@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/tracedetail"
-	"holon/transport/web"
 )
 
 const formType = "application/x-www-form-urlencoded"
@@ -82,9 +82,9 @@ func TestPathWithoutTheAdminToken(t *testing.T) {
 	t.Parallel()
 	for _, token := range []string{"01a2c5d8-1f7e-44c0-91a5-511390c16cfa", "x7Kp2q", "481516", "k3j-9fz_a81b"} {
 		for _, route := range []string{"none", "market", "/v1/{rest...}"} {
-			require.Equal(t, "/v1/team-invites/7/***/", publicPath(web.Request{Path: "/v1/team-invites/7/" + token + "/", Route: route}))
+			require.Equal(t, "/v1/team-invites/7/***/", publicPath(httpapi.Request{Path: "/v1/team-invites/7/" + token + "/", Route: route}))
 		}
-		require.Equal(t, "/myOrders/"+token, publicPath(web.Request{Path: "/myOrders/" + token, Route: "/myOrders/{id}"}))
+		require.Equal(t, "/myOrders/"+token, publicPath(httpapi.Request{Path: "/myOrders/" + token, Route: "/myOrders/{id}"}))
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/tracedetail"
-	"holon/transport/web"
 )
 
 const (
@@ -104,7 +104,7 @@ func (s *Store) addExchange(traceID string, x admin.KeptExchange) {
 }
 
 // AddTestRequest keeps a request that an operator has sent, on a node that would otherwise keep it only if it failed.
-func (s *Store) AddTestRequest(r web.Request) {
+func (s *Store) AddTestRequest(r httpapi.Request) {
 	if !s.keepsAll {
 		s.addExchange(r.TraceID, redactExchange(admin.KeptExchange{Record: r}))
 	}
@@ -184,7 +184,7 @@ func (s *Store) Part(traceID, node string, withPrivate bool) Part {
 }
 
 // Requests returns the kept requests of a kind and a route, in no order. An empty kind or route means any.
-func (s *Store) Requests(kind, route string) (all []web.Request) {
+func (s *Store) Requests(kind, route string) (all []httpapi.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.traces {

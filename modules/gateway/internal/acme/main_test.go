@@ -26,8 +26,8 @@ import (
 
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/acme"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
-	"holon/transport/web"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -247,7 +247,7 @@ func advanceTime(d time.Duration) {
 }
 
 // fileFor writes a certificate for a host.
-func (s *gatewayGroup) fileFor(host string) *web.Certificate {
+func (s *gatewayGroup) fileFor(host string) *httpapi.Certificate {
 	s.t.Helper()
 	c, err := s.issuer.sign(host, big.NewInt(1))
 	require.NoError(s.t, err)
@@ -256,7 +256,7 @@ func (s *gatewayGroup) fileFor(host string) *web.Certificate {
 	path := filepath.Join(s.t.TempDir(), "tls.pem")
 	text := append(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Certificate[0]})...)
 	require.NoError(s.t, os.WriteFile(path, text, 0o600))
-	file, err := web.LoadCertificate(path, path, slog.New(slog.DiscardHandler))
+	file, err := httpapi.LoadCertificate(path, path, slog.New(slog.DiscardHandler))
 	require.NoError(s.t, err)
 	return file
 }

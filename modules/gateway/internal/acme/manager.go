@@ -15,8 +15,8 @@ import (
 
 	"holon/modules/gateway"
 	"holon/modules/runtime/upgrade"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/wake"
-	"holon/transport/web"
 )
 
 const (
@@ -39,7 +39,7 @@ type Params struct {
 	Directory string
 	Issuer    Issuer
 	// File is the operator's own certificate, which takes precedence for its hosts. It may be nil.
-	File *web.Certificate
+	File *httpapi.Certificate
 	// FilePath is where File was loaded from.
 	FilePath string
 	// DataDir is the node's data dir, which other gateways may share.

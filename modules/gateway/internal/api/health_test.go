@@ -18,6 +18,7 @@ import (
 	"holon/modules/order/orderfx"
 	"holon/modules/runtime/kernel"
 	"holon/modules/user/userfx"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
 
@@ -48,9 +49,9 @@ func TestHealthOfANode(t *testing.T) {
 func TestHealthFollowsModuleStatus(t *testing.T) {
 	t.Parallel()
 	board := kernel.NewStatusTable()
-	a, err := web.New(web.Params{
-		Title: "test", Limits: web.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
-		Surfaces: []web.Surface{{Module: "gateway", Routes: func(a *web.API) { api.AddHealthRoute(a, modules.Node{Name: "n1", Version: "1.2.3"}, board) }}},
+	a, err := httpapi.New(httpapi.Params{
+		Title: "test", Limits: httpapi.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
+		Surfaces: []httpapi.Surface{{Module: "gateway", Routes: func(a *web.API) { api.AddHealthRoute(a, modules.Node{Name: "n1", Version: "1.2.3"}, board) }}},
 	})
 	require.NoError(t, err)
 	for _, row := range []struct {
@@ -91,7 +92,7 @@ func TestHealthFollowsModuleStatus(t *testing.T) {
 }
 
 // ready checks readiness like a load balancer that can reach only the public port.
-func ready(t *testing.T, a *web.API) bool {
+func ready(t *testing.T, a *httpapi.API) bool {
 	t.Helper()
 	w := httptest.NewRecorder()
 	a.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/health?ready=true", nil))

@@ -11,15 +11,15 @@ import (
 	"unicode"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
-	"holon/transport/web"
 )
 
 // Authenticator checks the tokens of all routes.
-type Authenticator interface{ web.Authenticator }
+type Authenticator interface{ httpapi.Authenticator }
 
 // CustomAuthenticator is the authenticator that a program supplies in gatewayfx.Options.
-type CustomAuthenticator interface{ web.Authenticator }
+type CustomAuthenticator interface{ httpapi.Authenticator }
 
 // WrapCustomAuthenticator protects the gateway from mistakes in a program's authenticator.
 func WrapCustomAuthenticator(custom CustomAuthenticator) (Authenticator, error) {
@@ -30,7 +30,7 @@ func WrapCustomAuthenticator(custom CustomAuthenticator) (Authenticator, error) 
 }
 
 // validatingAuthenticator validates the principals that a program's authenticator returns. Package web interprets its errors.
-type validatingAuthenticator struct{ custom web.Authenticator }
+type validatingAuthenticator struct{ custom httpapi.Authenticator }
 
 var errInvalidToken = status.New(status.Unauthenticated, "invalid_token", "the token is not valid")
 

@@ -26,18 +26,18 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/transport/capacity"
 	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/mesh"
 	"holon/transport/runtime/peers/trust"
 	"holon/transport/runtime/tracedetail"
-	"holon/transport/web"
 )
 
 // Params configures New.
 type Params struct {
 	// API configures the public HTTP API. New completes it with the gateway's own parts, and with a default title and description.
 	// API.Tracer is nil if tracing is off.
-	API          web.Params
+	API          httpapi.Params
 	Issuers      *auth.Issuers
 	Certificates *acme.Manager
 	Node         modules.Node
@@ -67,7 +67,7 @@ type Params struct {
 }
 
 // New builds the public API and the proxy, and loads the configured routes.
-func New(p Params) (*web.API, *Routes, error) {
+func New(p Params) (*httpapi.API, *Routes, error) {
 	g, probe, err := newGuard(p)
 	if err != nil {
 		return nil, nil, err
@@ -81,7 +81,7 @@ func New(p Params) (*web.API, *Routes, error) {
 	a.Client = p.TrustedProxies.ClientAddr
 	a.BaseURL = p.TrustedProxies.BaseURL
 	if probe != nil {
-		a.Doorman = g
+		a.Admission = g
 		a.ExemptEmbeddedAsSent = p.Shed == ShedAuto
 	}
 	if a.Front, err = api.NewFrontPageHandler(api.FrontPage{Title: a.Title, Program: program, Version: a.Version}); err != nil {
@@ -104,14 +104,14 @@ func New(p Params) (*web.API, *Routes, error) {
 			}
 		}
 	}
-	public, err := web.New(a)
+	public, err := httpapi.New(a)
 	if err != nil {
 		return nil, nil, err
 	}
 	router := proxy.New(proxy.Params{
 		Auth: a.Auth, Admission: g, TrustedProxies: p.TrustedProxies, Log: a.Log, ServeModule: public.ServeModule, Handlers: p.Handlers, PeerAuth: p.PeerAuth,
 		Versions: versions, Control: p.Node.Ports.Control, Roots: p.Node.Roots, Traced: a.Tracer != nil && !tracedetail.LocalOnly(a.Tracer), Guards: p.Guards,
-		OnRouteRemoved: func(p *web.ProxyRoute) {
+		OnRouteRemoved: func(p *httpapi.ProxyRoute) {
 			public.RemoveProxyRoute(p)
 			g.RemoveService(p.Name)
 		},

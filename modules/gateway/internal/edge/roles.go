@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // KnownRoles lists all roles that a user can have.
@@ -14,7 +14,7 @@ type KnownRoles struct{ Names []string }
 
 // warnAboutUnknownRoles logs each role that a typed or proxied route asks for, although no user can have it. Such a role is probably
 // misspelled. A nil k means that any role is possible.
-func (k *KnownRoles) warnAboutUnknownRoles(log *slog.Logger, typed []web.RouteInfo, proxied *routes.Table) {
+func (k *KnownRoles) warnAboutUnknownRoles(log *slog.Logger, typed []httpapi.RouteInfo, proxied *routes.Table) {
 	if k == nil {
 		return
 	}

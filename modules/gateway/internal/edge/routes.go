@@ -19,12 +19,12 @@ import (
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/runtime/kernel"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // Routes controls the proxied routes of a running gateway: it starts, stops and reloads them, and reports their status.
 type Routes struct {
-	api    *web.API
+	api    *httpapi.API
 	router *proxy.Router
 	guard  *guard.Guard
 	log    *slog.Logger

@@ -6,13 +6,13 @@ import (
 
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // Status is the state of a gateway, as operators see it.
 type Status struct {
 	// Traffic has the request statistics by route and method.
-	Traffic []web.Traffic `json:"traffic"`
+	Traffic []httpapi.Traffic `json:"traffic"`
 	// Routes lists the proxied routes, with the state of their instances.
 	Routes  []gateway.RouteState  `json:"routes"`
 	Crowds  []gateway.Crowd       `json:"crowds"`
@@ -68,7 +68,7 @@ func (r *Routes) Handled() (out []Handled) {
 	counts := r.api.Counts()
 	for _, c := range r.router.Table().Routes() {
 		elsewhere, toHandler := loads[c.Name]
-		ofRoute := slices.DeleteFunc(slices.Clone(counts), func(n web.Count) bool { return n.ProxyRoute != c.Name })
+		ofRoute := slices.DeleteFunc(slices.Clone(counts), func(n httpapi.Count) bool { return n.ProxyRoute != c.Name })
 		if !toHandler || len(ofRoute) == 0 {
 			continue
 		}

@@ -20,8 +20,8 @@ import (
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/contract"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
-	"holon/transport/web"
 )
 
 // Params configures New.
@@ -85,22 +85,22 @@ func New(p Params) (*Guard, error) {
 func (g *Guard) SetRateLimitRules(rules []Rule) { g.rules.Store(newRateLimitRules(rules)) }
 
 // Busy reports whether a new request has to wait for CPU capacity. If so, the caller must call Come, which waits. If not, the request
-// is already admitted. Busy is part of web.Admission.
+// is already admitted. Busy is part of httpapi.Admission.
 func (g *Guard) Busy() bool { return !g.params.Node.TryAdmit() }
 
 // Come waits until the CPU has capacity for a request, and returns false if the request is rejected instead. It runs before
-// authentication, and implements web.Admission.
-func (g *Guard) Come(hints web.AdmissionHints, shutdown <-chan struct{}) (at int64, admitted bool) {
+// authentication, and implements httpapi.Admission.
+func (g *Guard) Come(hints httpapi.AdmissionHints, shutdown <-chan struct{}) (at int64, admitted bool) {
 	return 0, g.params.Node.WaitForAdmission(priorityFromUnverifiedHeaders(hints), time.Now(), shutdown)
 }
 
-// Leave is called when a request ends, as web.Admission requires. It does nothing, because the CPU limiter only controls when requests
+// Leave is called when a request ends, as httpapi.Admission requires. It does nothing, because the CPU limiter only controls when requests
 // start.
 func (g *Guard) Leave(int64) {}
 
 // Admit checks a request to a route that a module declares. It rejects an API key that lacks the route's scope, and a client that is
 // over its rate limit.
-func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, principal contract.Principal) error {
+func (g *Guard) Admit(h http.Header, r *http.Request, route *httpapi.RouteInfo, principal contract.Principal) error {
 	via := routes.ForwardingRouteName(r.Context())
 	if !principal.Covers("module", route.Module) && !principal.Covers("route", route.ID) && (via == "" || !principal.Covers("service", via)) &&
 		(route.Scope == "" || !principal.HasScopeKind(route.Scope)) {
@@ -109,19 +109,19 @@ func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, prin
 			hint = "it lacks the scope " + route.Scope + ":NAME, for what it is about"
 		}
 		return status.New(status.PermissionDenied, "out_of_scope", "the API key is not for this route").
-			With(status.DetailHint, hint).With(status.DetailTokenFault, web.FaultScope)
+			With(status.DetailHint, hint).With(status.DetailTokenFault, httpapi.FaultScope)
 	}
 	return g.checkRateLimit(h, r, &requestDestination{module: route.Module, route: route.ID, class: requestPriority(r, principal)}, principal)
 }
 
 // AdmitDevice applies the rate limit of a public route to a known device, instead of to its address.
-func (g *Guard) AdmitDevice(h http.Header, route *web.RouteInfo, device string) error {
+func (g *Guard) AdmitDevice(h http.Header, route *httpapi.RouteInfo, device string) error {
 	dest := &requestDestination{module: route.Module, route: route.ID, class: limit.Anonymous}
 	return g.countRequest(h, dest, func(*Rule) limit.ClientKey { return limit.ClientKeyFromID("device", device) })
 }
 
 // Enter applies the concurrency limit to a module's route, if Params.LimitModules is set. Routes that call no module are exempt.
-func (g *Guard) Enter(ctx context.Context, r *http.Request, route *web.RouteInfo, principal contract.Principal) (func(int), error) {
+func (g *Guard) Enter(ctx context.Context, r *http.Request, route *httpapi.RouteInfo, principal contract.Principal) (func(int), error) {
 	if route.Alone || !g.params.LimitModules {
 		return func(int) {}, nil
 	}
@@ -216,9 +216,9 @@ func outcomeFromStatus(ctx context.Context, code int) limit.RequestOutcome {
 }
 
 var (
-	_ web.Guard       = (*Guard)(nil)
-	_ web.Admission   = (*Guard)(nil)
-	_ proxy.Admission = (*Guard)(nil)
+	_ httpapi.Guard     = (*Guard)(nil)
+	_ httpapi.Admission = (*Guard)(nil)
+	_ proxy.Admission   = (*Guard)(nil)
 )
 
 // RateLimitNames returns the names of the rate limits that apply to a route, separated by commas. There may be several, because

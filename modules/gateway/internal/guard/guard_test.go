@@ -14,14 +14,15 @@ import (
 	"holon/modules/gateway/internal/limit"
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/contract"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
 	"holon/transport/web"
 )
 
 var (
-	orders = &web.RouteInfo{Module: "order", Method: "POST", Path: "/orders", ID: "place-order"}
-	login  = &web.RouteInfo{Module: "user", Method: "POST", Path: "/sessions", ID: "sign-in", Access: web.Public}
-	health = &web.RouteInfo{Module: "gateway", Method: "GET", Path: "/health", ID: "get-health", Alone: true}
+	orders = &httpapi.RouteInfo{Module: "order", Method: "POST", Path: "/orders", ID: "place-order"}
+	login  = &httpapi.RouteInfo{Module: "user", Method: "POST", Path: "/sessions", ID: "sign-in", Access: web.Public}
+	health = &httpapi.RouteInfo{Module: "gateway", Method: "GET", Path: "/health", ID: "get-health", Alone: true}
 	ada    = contract.Principal{Subject: "ada"}
 	bob    = contract.Principal{Subject: "bob"}
 )
@@ -46,7 +47,7 @@ func newGuard(t *testing.T, crowd *limit.Params, rules ...guard.Rule) *fixture {
 }
 
 // request admits a request and ends it at once. It returns the reason of a rejection, or "".
-func (b *fixture) request(route *web.RouteInfo, principal contract.Principal, edit ...func(*http.Request)) (string, http.Header) {
+func (b *fixture) request(route *httpapi.RouteInfo, principal contract.Principal, edit ...func(*http.Request)) (string, http.Header) {
 	b.t.Helper()
 	r := httptest.NewRequest(route.Method, "http://h"+route.Path, nil)
 	for _, e := range edit {
@@ -97,7 +98,7 @@ func TestKeyForARouteToAModule(t *testing.T) {
 func TestRates(t *testing.T) {
 	t.Parallel()
 	b := newGuard(t, nil, rule("sign-in", 2, "route:sign-in"), rule("writes", 3, "write"), rule("default", 5))
-	refused := func(n int, route *web.RouteInfo, principal contract.Principal, edit ...func(*http.Request)) {
+	refused := func(n int, route *httpapi.RouteInfo, principal contract.Principal, edit ...func(*http.Request)) {
 		t.Helper()
 		for range n {
 			got, _ := b.request(route, principal, edit...)

@@ -8,7 +8,7 @@ import (
 	"holon/modules/gateway/internal/limit"
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/contract"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // Rule is a rate limit and the requests that it applies to.
@@ -99,7 +99,7 @@ func requestPriority(r *http.Request, principal contract.Principal) limit.Priori
 
 // priorityFromUnverifiedHeaders derives the priority of a request from its unverified headers. Verifying the token would cost more than
 // rejecting the request, and a request with a false token gets no further than authentication.
-func priorityFromUnverifiedHeaders(hints web.AdmissionHints) limit.PriorityClass {
+func priorityFromUnverifiedHeaders(hints httpapi.AdmissionHints) limit.PriorityClass {
 	switch {
 	case !hints.Known:
 		return limit.Anonymous

@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // FuzzRawRequests sends arbitrary bytes to the gateway. The upstream must get no more requests than a strict parser finds in them,
@@ -159,9 +159,9 @@ func newRawFront(f *testing.F) *rawFront {
 	gate := newFront(f, with(to("flat", "/flat/{rest...}"), at),
 		with(to("flow", "/flow/{rest...}"), func(r *routes.Route) { at(r); r.Streams = true }),
 		with(to("mine", "/mine/{rest...}"), func(r *routes.Route) { at(r); r.Auth = routes.AuthAny }))
-	limits := web.DefaultLimits()
+	limits := httpapi.DefaultLimits()
 	limits.IdleGrace = 0
-	server := web.NewServer(gate.api, limits, slog.New(slog.DiscardHandler))
+	server := httpapi.NewServer(gate.api, limits, slog.New(slog.DiscardHandler))
 	server.Start(g.ln, func(error) {})
 	f.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(f.Context()), 5*time.Second)

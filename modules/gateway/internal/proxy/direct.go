@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/http"
 
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // directWriter is the ResponseWriter of a handler that runs on the request's own goroutine. That is possible if the gateway never has
@@ -37,7 +37,7 @@ func (w directWriter) beginResponse(code int) {
 	st.writer.status = code
 	w.forwarder.beginResponse(st, code, w.Header())
 	if !w.forwarder.route.AsSent {
-		w.Header().Set(web.RequestIDHeader, st.requestID)
+		w.Header().Set(httpapi.RequestIDHeader, st.requestID)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/registry"
 	"holon/transport/runtime/http/check"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -90,8 +91,8 @@ func (fr *failureReporter) write(w http.ResponseWriter, r *http.Request, err err
 		web.WriteProblem(w, r, accessRevokedCause(r.Context()))
 	case wrapsErrorType[*http.MaxBytesError](err):
 		web.WriteProblem(w, r, fr.tooLargeError("the request body"))
-	case web.BodyTimedOut(r):
-		web.WriteBodyTimeout(w, r)
+	case httpapi.BodyTimedOut(r):
+		httpapi.WriteBodyTimeout(w, r)
 	case errors.Is(cause, errUpstreamTimeout), errors.Is(cause, context.DeadlineExceeded):
 		web.WriteProblem(w, r, status.New(status.DeadlineExceeded, "upstream_timeout", "service %s did not answer within %s (%s): the request may have taken effect",
 			fr.route.Name, fr.route.Timeout, fr.timeoutSettingName()))
@@ -104,10 +105,10 @@ func (fr *failureReporter) write(w http.ResponseWriter, r *http.Request, err err
 	case isNoInstance && (noInstance.lastErr == nil || isRequestNotDeliveredError(noInstance.lastErr)):
 		web.WriteProblem(w, r, fr.unavailableError(noInstance.lastErr))
 	case errors.Is(err, errUnrequestedUpgrade):
-		web.WriteRefusal(w, r, http.StatusBadGateway, "bad_gateway", "service "+fr.route.Name+" changed to another protocol without a request for it")
+		httpapi.WriteRefusal(w, r, http.StatusBadGateway, "bad_gateway", "service "+fr.route.Name+" changed to another protocol without a request for it")
 	default:
 		fr.log.DebugContext(r.Context(), "upstream failed", "route", fr.route.Name, "err", err)
-		web.WriteRefusal(w, r, http.StatusBadGateway, "bad_gateway", "service "+fr.route.Name+" "+fr.describeBadResponse(err)+": the request may have taken effect")
+		httpapi.WriteRefusal(w, r, http.StatusBadGateway, "bad_gateway", "service "+fr.route.Name+" "+fr.describeBadResponse(err)+": the request may have taken effect")
 	}
 }
 
@@ -142,7 +143,7 @@ func (fr *failureReporter) tooLargeError(what string) error {
 // partial response. Without the flush, the client would see a closed connection with no response, and would send the request again.
 func (fr *failureReporter) reportTruncatedResponse(w *statusWriter, r *http.Request) {
 	if errors.Is(context.Cause(r.Context()), errUpstreamTimeout) {
-		web.SetAbortReason(w, "upstream_timeout", fmt.Sprintf("service %s was silent for %s in the middle of its answer (%s)", fr.route.Name, fr.route.Timeout, fr.timeoutSettingName()))
+		httpapi.SetAbortReason(w, "upstream_timeout", fmt.Sprintf("service %s was silent for %s in the middle of its answer (%s)", fr.route.Name, fr.route.Timeout, fr.timeoutSettingName()))
 	}
 	if w.status >= http.StatusOK && r.ProtoAtLeast(1, 1) { // an HTTP/1.0 client could mistake the end of the connection for the end of the response
 		_ = http.NewResponseController(w).Flush() // the client may have disconnected

@@ -17,7 +17,7 @@ import (
 
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // foreignProxy is a third-party proxy that forwards each request with all its headers.
@@ -89,10 +89,10 @@ func TestUnixSocket(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "s")
 		ln, err := net.Listen("unix", path)
 		require.NoError(t, err)
-		server := web.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		server := httpapi.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("X-Client", row.trusted.ClientAddr(r).String())
 			f.api.ServeHTTP(w, r)
-		}), web.Limits{MaxHeaderBytes: 1 << 10, MaxURL: 1 << 10}, slog.New(slog.DiscardHandler))
+		}), httpapi.Limits{MaxHeaderBytes: 1 << 10, MaxURL: 1 << 10}, slog.New(slog.DiscardHandler))
 		server.Start(ln, func(error) {})
 		c := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "unix", path)

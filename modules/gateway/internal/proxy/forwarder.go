@@ -22,8 +22,8 @@ import (
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/contract"
 	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
-	"holon/transport/web"
 )
 
 // forwarder sends the admitted requests of a route to its service, and copies the responses to the clients. For a gRPC call, a
@@ -89,7 +89,7 @@ func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, bo
 		if _, version := st.upstream.instanceName(tried[len(tried)-1]); version != "" {
 			instance += " (version " + version + ")"
 		}
-		web.SetFailureReason(w, instance+" answered with this status: see the service's log")
+		httpapi.SetFailureReason(w, instance+" answered with this status: see the service's log")
 	}
 }
 
@@ -125,7 +125,7 @@ func (f *forwarder) withCancellation(r *http.Request, st *requestState) (context
 	}
 	stopOnDrain := func() bool { return true }
 	if st.upstream.isStream {
-		stopOnDrain = web.OnDrain(r.Context(), func() { cancel(errGatewayStopping) })
+		stopOnDrain = httpapi.OnDrain(r.Context(), func() { cancel(errGatewayStopping) })
 	}
 	stopReauthorizing := f.authorizer.reauthorize(r, cancel)
 	if body := st.upstream.body; body != nil {
@@ -283,13 +283,13 @@ func (f *forwarder) beginResponse(st *requestState, code int, header http.Header
 
 // recordHandlerReport records the tenant that a module's handler reports in its response, and with usePattern also the pattern of its route.
 func recordHandlerReport(w http.ResponseWriter, route *routes.CompiledRoute, response http.Header, usePattern bool) {
-	web.SetTenant(w, adapter.ReportedTenant(response))
+	httpapi.SetTenant(w, adapter.ReportedTenant(response))
 	if !usePattern || !route.Implicit { // a route of the configuration keeps the name that the operator gave it
 		return
 	}
 	// A pattern outside the module's prefix, such as /, could be mistaken for a route of another module.
 	if pattern := route.Strip + adapter.RoutePattern(response); strings.HasPrefix(pattern, strings.TrimSuffix(route.Path, "{rest...}")) {
-		web.SetRoutePattern(w, pattern)
+		httpapi.SetRoutePattern(w, pattern)
 	}
 }
 
@@ -342,7 +342,7 @@ func requestStateFrom(ctx context.Context) *requestState {
 // begin prepares an admitted request for its upstream, and counts it toward the service's retry budget.
 func (st *requestState) begin(w http.ResponseWriter, r *http.Request, route *routes.CompiledRoute, upstream *upstreamRequest) {
 	st.in = r
-	st.requestID = w.Header().Get(web.RequestIDHeader)
+	st.requestID = w.Header().Get(httpapi.RequestIDHeader)
 	st.upstream = upstream
 	upstream.service.budget.Earn()
 	if !route.AsSent {

@@ -18,6 +18,7 @@ import (
 
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/http/grpcwire"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -83,7 +84,7 @@ func (c *grpcCall) serve(w http.ResponseWriter, r *http.Request, admission Admis
 		defer c.watcher.close()
 		stop = c.watcher.cancelAtMessageBoundary
 	case c.upstream.isStream:
-		defer web.OnDrain(r.Context(), func() { cancel(errGatewayStopping) })()
+		defer httpapi.OnDrain(r.Context(), func() { cancel(errGatewayStopping) })()
 	}
 	defer f.authorizer.reauthorize(r, stop)()
 	c.response = callWriter{ResponseWriter: w, call: c}
@@ -100,7 +101,7 @@ func (c *grpcCall) parseDeadline(w http.ResponseWriter, r *http.Request) error {
 	if !ok {
 		return status.New(status.Malformed, "", "grpc-timeout must be up to 8 digits and one of the units H, M, S, m, u, n, not %.32q", given[0])
 	}
-	c.deadline = web.ArrivalTime(w).Add(timeout)
+	c.deadline = httpapi.ArrivalTime(w).Add(timeout)
 	c.slack = min(timeout/10, maxDeadlineSlack)
 	return nil
 }
@@ -129,7 +130,7 @@ func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if c.response.hasStatus {
-		c.state.releaseSlot(c.statusForLimiter(web.SetGRPCStatus(w, uint32(code)), nil))
+		c.state.releaseSlot(c.statusForLimiter(httpapi.SetGRPCStatus(w, uint32(code)), nil))
 	}
 	requests, _ := c.body.progress()
 	unary := requests == 1 && c.watcher.responseCount() == 1
@@ -201,7 +202,7 @@ func (c *grpcCall) beginResponse(w http.ResponseWriter, httpStatus int) {
 	}
 	c.forwarder.rewriter.dropGatewayHeaders(h)
 	if !route.AsSent {
-		h.Set(web.RequestIDHeader, c.state.requestID)
+		h.Set(httpapi.RequestIDHeader, c.state.requestID)
 	}
 	c.body.closeConnIfUnread(h)
 }
@@ -442,7 +443,7 @@ func http2ResetCode(err error) http2.ErrCode {
 func (c *grpcCall) writeError(w http.ResponseWriter, r *http.Request, err error) int {
 	name := c.forwarder.route.Name
 	refusal := func(httpStatus int, code, detail string) int {
-		web.WriteRefusal(w, r, httpStatus, code, detail)
+		httpapi.WriteRefusal(w, r, httpStatus, code, detail)
 		return httpStatus
 	}
 	problem := func(err error) int {

@@ -35,9 +35,9 @@ import (
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/contract"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
-	"holon/transport/web"
 )
 
 // grpcService is a gRPC server whose methods are named for what they do.
@@ -368,8 +368,8 @@ func TestGRPCFailuresAreSeen(t *testing.T) {
 		require.Zero(t, f.idleInstance("s").Failures)
 		<-g.left
 	}
-	require.Eventually(t, func() bool { return f.api.Counts()[0].Errors == 10 && len(f.recorder.List(web.Filter{})) == 10 }, time.Minute, time.Millisecond)
-	last := f.recorder.List(web.Filter{Limit: 1})[0]
+	require.Eventually(t, func() bool { return f.api.Counts()[0].Errors == 10 && len(f.recorder.List(httpapi.Filter{})) == 10 }, time.Minute, time.Millisecond)
+	last := f.recorder.List(httpapi.Filter{Limit: 1})[0]
 	require.Equal(t, "504 deadline_exceeded", fmt.Sprint(last.Status, " ", last.Code))
 
 	for route, failures := range map[string]int{"s": 0, "quick": 1} {

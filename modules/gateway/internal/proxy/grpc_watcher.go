@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"holon/transport/runtime/http/grpcwire"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
-	"holon/transport/web"
 )
 
 // callCheckInterval is how often a running gRPC call is checked, to see whether it is a stream or must end for a shutdown. Most calls
@@ -63,7 +63,7 @@ func (w *grpcCallWatcher) checkLongRunningCall() {
 		return
 	}
 	if w.stopOnDrain == nil {
-		w.stopOnDrain = web.OnDrain(w.request.in.Context(), func() {
+		w.stopOnDrain = httpapi.OnDrain(w.request.in.Context(), func() {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			w.drainStarted = time.Now()

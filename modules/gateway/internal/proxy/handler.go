@@ -10,12 +10,13 @@ import (
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/contract"
 	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
 	"holon/transport/web"
 )
 
-// Admission applies the gateway's rate limits and concurrency limits to proxied requests. web.Guard does the same for the routes of
-// modules, and one type implements both. The proxy needs its own interface, because web.RouteInfo lacks a route's priority and the
+// Admission applies the gateway's rate limits and concurrency limits to proxied requests. httpapi.Guard does the same for the routes of
+// modules, and one type implements both. The proxy needs its own interface, because httpapi.RouteInfo lacks a route's priority and the
 // name of its rate limit.
 type Admission interface {
 	// AdmitProxied applies the rate limits. The handler calls it after authentication and before it reads the body. It returns a status
@@ -42,10 +43,10 @@ type handler struct {
 // ServeHTTP serves a request that matches the route.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h.rewriter.isLoop(r) {
-		web.WriteRefusal(w, r, http.StatusLoopDetected, "loop", "route "+h.route.Name+" has passed this request on before: its service sends it back here")
+		httpapi.WriteRefusal(w, r, http.StatusLoopDetected, "loop", "route "+h.route.Name+" has passed this request on before: its service sends it back here")
 		return
 	}
-	if h.route.Auth != routes.AuthNone && web.IsPreflight(r) { // package web has already responded if the route has a CORS policy
+	if h.route.Auth != routes.AuthNone && httpapi.IsPreflight(r) { // package web has already responded if the route has a CORS policy
 		h.refusePreflight(w, r)
 		return
 	}
@@ -62,8 +63,8 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	principal, err := h.admit(w, r)
 	if err == nil && h.route.ToHandler && h.route.Auth == routes.AuthNone {
-		principal, err = web.IdentifyForPublicHandler(r.Context(), h.route.Timeout) // after the rate limits, which must treat the route as public
-		web.SetSubject(w, principal.Subject)
+		principal, err = httpapi.IdentifyForPublicHandler(r.Context(), h.route.Timeout) // after the rate limits, which must treat the route as public
+		httpapi.SetSubject(w, principal.Subject)
 	}
 	if err == nil && (call == nil || !call.method.takesStream) {
 		err = h.limitBody(w, r)
@@ -75,7 +76,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		call.state.principal = principal
 		call.serve(w, r, h.admission)
 	case h.route.ToHandler && isBidirectionalConnect(r):
-		web.WriteRefusal(w, r, http.StatusHTTPVersionNotSupported, "no_grpc", "module "+h.route.Service+" takes no bidirectional calls of this service: list it in GRPC of the module's handler")
+		httpapi.WriteRefusal(w, r, http.StatusHTTPVersionNotSupported, "no_grpc", "module "+h.route.Service+" takes no bidirectional calls of this service: list it in GRPC of the module's handler")
 	default:
 		h.receiveAndForward(w, r, &requestState{principal: principal})
 	}
@@ -94,7 +95,7 @@ func (h *handler) refusePreflight(w http.ResponseWriter, r *http.Request) {
 
 // newCall returns the call that r makes, or nil if r is an ordinary request. A module's known method is counted under its own name.
 func (h *handler) newCall(w http.ResponseWriter, r *http.Request) *grpcCall {
-	if h.route.GRPC && !web.IsPreflight(r) {
+	if h.route.GRPC && !httpapi.IsPreflight(r) {
 		return &grpcCall{forwarder: h.forwarder, method: callMethod{isUnary: h.forwarder.unaryMethods.has(r.URL.Path)}}
 	}
 	if !isModuleCall(h.route, r) {
@@ -102,7 +103,7 @@ func (h *handler) newCall(w http.ResponseWriter, r *http.Request) *grpcCall {
 	}
 	method := moduleMethodOf(h.route, r)
 	if method.name != "" {
-		web.SetRoutePattern(w, method.name)
+		httpapi.SetRoutePattern(w, method.name)
 	}
 	return &grpcCall{forwarder: h.forwarder, method: method}
 }
@@ -111,10 +112,10 @@ func (h *handler) newCall(w http.ResponseWriter, r *http.Request) *grpcCall {
 // just before the request is forwarded.
 func (h *handler) admit(w http.ResponseWriter, r *http.Request) (contract.Principal, error) {
 	applyLimits := func(p contract.Principal) error { return h.admission.AdmitProxied(w.Header(), r, h.route, p) }
-	if h.route.Auth != routes.AuthNone && web.MoveStreamToken(r) {
+	if h.route.Auth != routes.AuthNone && httpapi.MoveStreamToken(r) {
 		w.Header().Set("Cache-Control", "private") // without an Authorization header, a cache would share the response
 	}
-	return web.Admit(w, func() (contract.Principal, error) {
+	return httpapi.Admit(w, func() (contract.Principal, error) {
 		principal, err := h.authorizer.authorize(r.Context(), r.Header["Authorization"])
 		if err == nil {
 			err = h.sanitizer.rejectAuthBypassByPath(r, principal)
@@ -166,7 +167,7 @@ func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, st *
 // authorizer authenticates the callers of a route, and checks that they have the roles and scopes that the route requires.
 type authorizer struct {
 	route *routes.CompiledRoute
-	auth  web.Authenticator
+	auth  httpapi.Authenticator
 }
 
 // authorize authenticates the caller and checks the caller's permissions. If only the permissions are lacking, it returns the
@@ -178,7 +179,7 @@ func (a *authorizer) authorize(ctx context.Context, authorization []string) (con
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	principal, err := web.Identify(ctx, a.auth, authorization)
+	principal, err := httpapi.Identify(ctx, a.auth, authorization)
 	if status.CodeOf(err) == status.Unauthenticated && len(authorization) == 0 && c.Implicit {
 		e := status.From(err)
 		err = e.With(status.DetailHint, e.Details[status.DetailHint]+". To let everyone in, declare module "+c.Service+" with Access: web.Public")
@@ -193,15 +194,15 @@ func (a *authorizer) authorize(ctx context.Context, authorization []string) (con
 func checkPermissions(c *routes.CompiledRoute, principal contract.Principal) error {
 	if !principal.Covers("service", c.Name) && (!c.ToHandler || !principal.Covers("module", c.Service)) {
 		return status.New(status.PermissionDenied, "out_of_scope", "the API key is not for service %s", c.Name).
-			With(status.DetailHint, "it lacks the scope "+c.APIKeyScope()).With(status.DetailTokenFault, web.FaultScope)
+			With(status.DetailHint, "it lacks the scope "+c.APIKeyScope()).With(status.DetailTokenFault, httpapi.FaultScope)
 	}
-	if err := web.CheckRoles(principal, c.Roles); err != nil {
+	if err := httpapi.CheckRoles(principal, c.Roles); err != nil {
 		return err
 	}
 	for _, scope := range c.Scopes {
 		if !slices.Contains(principal.Scopes, scope) {
 			return status.New(status.PermissionDenied, "", "this needs the scope %s", scope).
-				With(status.DetailScope, strings.Join(c.Scopes, " ")).With(status.DetailTokenFault, web.FaultScope)
+				With(status.DetailScope, strings.Join(c.Scopes, " ")).With(status.DetailTokenFault, httpapi.FaultScope)
 		}
 	}
 	return nil
@@ -213,7 +214,7 @@ func (a *authorizer) reauthorize(r *http.Request, cancel func(why error)) (stop 
 		return func() {}
 	}
 	authorization := r.Header["Authorization"]
-	return web.RecheckAccess(r.Context(), func(ctx context.Context) error {
+	return httpapi.RecheckAccess(r.Context(), func(ctx context.Context) error {
 		_, err := a.authorize(ctx, authorization)
 		return err
 	}, func(err error) { cancel(&accessRevokedError{err}) })

@@ -23,6 +23,7 @@ import (
 	"holon/modules/registry"
 	"holon/transport/contract"
 	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -99,11 +100,11 @@ func (admitAll) EnterProxied(context.Context, *http.Request, *routes.CompiledRou
 type front struct {
 	t      testing.TB
 	router *proxy.Router
-	api    *web.API
+	api    *httpapi.API
 	addr   string
-	server *web.Server
+	server *httpapi.Server
 	// recorder records the failed requests.
-	recorder *web.Recorder
+	recorder *httpapi.Recorder
 	// handlers are the routes of modules that are handlers.
 	handlers []routes.Route
 }
@@ -134,9 +135,9 @@ func newFrontWith(t testing.TB, change func(*proxy.Params), all ...routes.Route)
 
 func makeFront(t testing.TB, change func(*proxy.Params), handlers []routes.Route, all ...routes.Route) *front {
 	t.Helper()
-	recorder := web.NewRecorder(0)
-	api, err := web.New(web.Params{Recorder: recorder, Title: "t", Version: "1", Auth: knownTokens, Limits: web.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
-		Surfaces: []web.Surface{{Module: "user", Routes: func(a *web.API) {
+	recorder := httpapi.NewRecorder(0)
+	api, err := httpapi.New(httpapi.Params{Recorder: recorder, Title: "t", Version: "1", Auth: knownTokens, Limits: httpapi.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
+		Surfaces: []httpapi.Surface{{Module: "user", Routes: func(a *web.API) {
 			web.Add(a, web.Route{Method: "GET", Path: "/users/{id}", ID: "get-user", Access: web.Public, Alone: true},
 				func(_ context.Context, in *struct {
 					ID string `path:"id"`
@@ -157,9 +158,9 @@ func makeFront(t testing.TB, change func(*proxy.Params), handlers []routes.Route
 	f.router.Start()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	limits := web.DefaultLimits()
-	limits.IdleGrace, limits.HTTP2 = 0, web.HTTP2Always
-	server := web.NewServer(api, limits, slog.New(slog.DiscardHandler))
+	limits := httpapi.DefaultLimits()
+	limits.IdleGrace, limits.HTTP2 = 0, httpapi.HTTP2Always
+	server := httpapi.NewServer(api, limits, slog.New(slog.DiscardHandler))
 	server.Start(ln, func(error) {})
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 5*time.Second)

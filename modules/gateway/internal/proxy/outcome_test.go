@@ -15,8 +15,8 @@ import (
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
-	"holon/transport/web"
 )
 
 // deadUpstream returns an upstream that refuses connections. It has the port of an open client connection, because the system could
@@ -156,7 +156,7 @@ func TestMetricsCountFinalStatus(t *testing.T) {
 		}
 		return -1
 	}
-	require.Eventually(t, func() bool { return errors("early") == 1 && errors("talk") == 0 }, web.DefaultLimits().IdleGrace, 1e6)
+	require.Eventually(t, func() bool { return errors("early") == 1 && errors("talk") == 0 }, httpapi.DefaultLimits().IdleGrace, 1e6)
 }
 
 // TestRouteCORSReplacesUpstreamCORS checks that the upstream's CORS headers neither duplicate nor widen those of the route.

@@ -16,7 +16,7 @@ import (
 
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/runtime/http/adapter"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // requestRewriter builds the request that a route sends upstream, and removes from the response the headers that only the gateway may
@@ -70,7 +70,7 @@ func (rw *requestRewriter) rewrite(p *httputil.ProxyRequest) {
 	if c.Auth != routes.AuthNone && !c.ForwardToken {
 		out.Header.Del("Authorization")
 	}
-	out.Header.Set(web.RequestIDHeader, st.requestID)
+	out.Header.Set(httpapi.RequestIDHeader, st.requestID)
 	adapter.SetPrincipal(out.Header, st.principal)
 	rw.propagateTrace(p.In.Context(), out.Header)
 	if _, named := out.Header["User-Agent"]; !named {
@@ -102,7 +102,7 @@ func hasJoinedTrace(ctx context.Context, traceparent string) bool {
 // dropGatewayHeaders removes from an upstream's response the headers that only the gateway may set.
 func (rw *requestRewriter) dropGatewayHeaders(header http.Header) {
 	if !rw.route.AsSent {
-		header.Del(web.RequestIDHeader)
+		header.Del(httpapi.RequestIDHeader)
 	}
 	for name := range header {
 		// If the route has a CORS policy, that policy replaces the upstream's.

@@ -15,21 +15,21 @@ import (
 	"holon/modules/registry"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/http/check"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/trust"
-	"holon/transport/web"
 )
 
 // Params are the dependencies of a Router.
 type Params struct {
-	Auth           web.Authenticator
+	Auth           httpapi.Authenticator
 	Admission      Admission
 	TrustedProxies TrustedProxies
 	Log            *slog.Logger
 	// ServeModule serves a request on the public routes of a module.
 	ServeModule func(w http.ResponseWriter, r *http.Request, module string)
 	// OnRouteRemoved is called for each route that a new table no longer has. It may be nil.
-	OnRouteRemoved func(*web.ProxyRoute)
+	OnRouteRemoved func(*httpapi.ProxyRoute)
 	// Handlers runs this node's modules that are an http.Handler, and may be nil. Versions maps each of those modules to its version.
 	Handlers *adapter.Adapter
 	Versions map[string]string
@@ -71,13 +71,13 @@ type Router struct {
 // is published. A route that leads to a module's own HTTP routes has a nil Service.
 type routerState struct {
 	table       *routes.Table
-	proxyRoutes []*web.ProxyRoute
+	proxyRoutes []*httpapi.ProxyRoute
 	services    []*Service
 	// indexByName maps a route's name to its index in the slices.
 	indexByName map[string]int
 }
 
-func (s *routerState) add(p *web.ProxyRoute, service *Service) {
+func (s *routerState) add(p *httpapi.ProxyRoute, service *Service) {
 	s.indexByName[p.Name] = len(s.proxyRoutes)
 	s.proxyRoutes, s.services = append(s.proxyRoutes, p), append(s.services, service)
 }
@@ -100,7 +100,7 @@ func New(p Params) *Router {
 func (rt *Router) Table() *routes.Table { return rt.state.Load().table }
 
 // Find returns the route that serves r, or nil if no route matches.
-func (rt *Router) Find(r *http.Request) *web.ProxyRoute {
+func (rt *Router) Find(r *http.Request) *httpapi.ProxyRoute {
 	s := rt.state.Load()
 	if c := s.table.Find(r); c != nil {
 		return s.proxyRoutes[c.Index]
@@ -199,8 +199,8 @@ func (rt *Router) newService(c *routes.CompiledRoute) *Service {
 
 // newProxyRoute builds the HTTP handler of a route. s holds the route's upstream instances. s is nil if the route only forwards to
 // HTTP routes that a module declares in code.
-func (rt *Router) newProxyRoute(c *routes.CompiledRoute, s *Service) *web.ProxyRoute {
-	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: corsPolicy(c),
+func (rt *Router) newProxyRoute(c *routes.CompiledRoute, s *Service) *httpapi.ProxyRoute {
+	p := &httpapi.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: corsPolicy(c),
 		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.ToHandler, Owner: c.Service, GRPC: c.GRPC, AsSent: c.AsSent,
 		IsCall: func(r *http.Request) bool { return isModuleCall(c, r) }}
 	sanitize := &requestSanitizer{route: c, table: rt.Table, trusted: rt.params.TrustedProxies, log: rt.params.Log}
@@ -218,7 +218,7 @@ func (rt *Router) newProxyRoute(c *routes.CompiledRoute, s *Service) *web.ProxyR
 }
 
 // corsPolicy returns the route's CORS policy, or nil if the route has none.
-func corsPolicy(c *routes.CompiledRoute) *web.CORS {
+func corsPolicy(c *routes.CompiledRoute) *httpapi.CORS {
 	policy := c.CORS.Web()
 	if policy != nil && len(policy.Methods) == 0 {
 		policy.Methods = c.Methods
@@ -335,4 +335,4 @@ func (rt *Router) RequestCountsByNode() map[string][]balance.Load {
 	return out
 }
 
-var _ web.ProxyRouter = (*Router)(nil)
+var _ httpapi.ProxyRouter = (*Router)(nil)

@@ -20,7 +20,7 @@ import (
 
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // mirror describes the request in its response body, and returns the query parameters as headers.
@@ -67,9 +67,9 @@ func (w routeClient) speakHTTP2(t *testing.T) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	limits := web.DefaultLimits()
-	limits.IdleGrace, limits.HTTP2 = 0, web.HTTP2Always
-	server := web.NewServer(w.api, limits, slog.New(slog.DiscardHandler))
+	limits := httpapi.DefaultLimits()
+	limits.IdleGrace, limits.HTTP2 = 0, httpapi.HTTP2Always
+	server := httpapi.NewServer(w.api, limits, slog.New(slog.DiscardHandler))
 	server.Start(ln, func(error) {})
 	t.Cleanup(func() { _ = server.Shutdown(t.Context()) })
 	w.addr, w.transport.Protocols = ln.Addr().String(), new(http.Protocols)
@@ -292,7 +292,7 @@ func TestBadGatewayNamesItsCause(t *testing.T) {
 			require.Contains(t, a.body, cause, path)
 			require.NotRegexp(t, `127\.0\.0\.1|secret`, a.body)
 		}
-		require.Eventually(t, func() bool { return len(f.recorder.List(web.Filter{})) == 2 }, time.Minute, time.Millisecond)
-		require.Contains(t, f.recorder.List(web.Filter{})[0].Why, cause)
+		require.Eventually(t, func() bool { return len(f.recorder.List(httpapi.Filter{})) == 2 }, time.Minute, time.Millisecond)
+		require.Contains(t, f.recorder.List(httpapi.Filter{})[0].Why, cause)
 	}
 }

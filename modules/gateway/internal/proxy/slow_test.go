@@ -13,8 +13,8 @@ import (
 
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/routes"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
-	"holon/transport/web"
 )
 
 // drip writes pieces slowly, until it has written all or a write fails.
@@ -111,7 +111,7 @@ func TestUnfinishedBodiesEnd(t *testing.T) {
 		}
 	}
 	for _, f := range []*front{outside, here, there} {
-		for _, key := range f.recorder.List(web.Filter{}) {
+		for _, key := range f.recorder.List(httpapi.Filter{}) {
 			require.Equal(t, []any{408, "request_timeout"}, []any{key.Status, key.Code})
 			require.Contains(t, key.Why, "did not arrive in time")
 		}
@@ -147,7 +147,7 @@ func TestActiveResponseOutlastsTimeout(t *testing.T) {
 			n, err := io.Copy(io.Discard, resp.Body)
 			require.NoError(t, err)
 			require.Equal(t, int64(size), n)
-			require.Empty(t, f.recorder.List(web.Filter{}))
+			require.Empty(t, f.recorder.List(httpapi.Filter{}))
 		})
 	}
 }
@@ -203,8 +203,8 @@ func TestSilentUpstreamTimesOut(t *testing.T) {
 				require.ErrorIs(t, err, io.ErrUnexpectedEOF, "half an answer must not look whole")
 				require.Equal(t, "half", string(got))
 			}
-			var kept []web.Request
-			require.Eventually(t, func() bool { kept = f.recorder.List(web.Filter{}); return len(kept) == 3 }, time.Minute, time.Millisecond)
+			var kept []httpapi.Request
+			require.Eventually(t, func() bool { kept = f.recorder.List(httpapi.Filter{}); return len(kept) == 3 }, time.Minute, time.Millisecond)
 			for i, want := range []int{200, 200, 504} {
 				require.Equal(t, []any{want, "upstream_timeout"}, []any{kept[i].Status, kept[i].Code})
 				require.Contains(t, kept[i].Why, setting)

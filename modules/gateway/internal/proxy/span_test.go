@@ -14,7 +14,7 @@ import (
 
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 func TestClientSpanNamesTheInstance(t *testing.T) {
@@ -39,5 +39,5 @@ func TestRecordNamesTheInstanceThatFailed(t *testing.T) {
 	u := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
 	f := newFront(t, with(to("shop", "/shop", u), func(r *routes.Route) { r.Upstreams[0].Version = "v1.1" }))
 	f.api.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/shop", nil))
-	require.Contains(t, f.recorder.List(web.Filter{})[0].Why, "the instance at "+u.Listener.Addr().String()+" (version 1.1.0) answered")
+	require.Contains(t, f.recorder.List(httpapi.Filter{})[0].Why, "the instance at "+u.Listener.Addr().String()+" (version 1.1.0) answered")
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // TrustedProxies lists the networks of the proxies in front of this gateway. Only their X-Forwarded headers are trusted.
@@ -86,7 +86,7 @@ func (t TrustedProxies) setForwardedHeaders(in *http.Request, out http.Header, s
 	sender := parseRemoteAddr(in.RemoteAddr)
 	var hops []string
 	proto, host, prefix := "http", in.Host, strip
-	if web.IsTLS(in) {
+	if httpapi.IsTLS(in) {
 		proto = "https"
 	}
 	if t.contains(sender) {

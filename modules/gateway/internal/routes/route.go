@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"holon/configs"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/versions"
-	"holon/transport/web"
 )
 
 // Route is one item of gateway.routes. It defines which requests match, where they go, and which rules apply to them.
@@ -118,11 +118,11 @@ func (r *Route) Defaults() {
 func (c *CORS) Defaults() { c.MaxAge = 10 * time.Minute }
 
 // Web converts the CORS settings to the type that package web uses. It returns nil if no origins are allowed.
-func (c CORS) Web() *web.CORS {
+func (c CORS) Web() *httpapi.CORS {
 	if len(c.Origins) == 0 {
 		return nil
 	}
-	return new(web.CORS(c))
+	return new(httpapi.CORS(c))
 }
 
 // The values of Route.Auth.

@@ -21,6 +21,7 @@ import (
 	"holon/modules/registry"
 	"holon/modules/registry/internal/api"
 	"holon/modules/registry/internal/catalog"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
 
@@ -71,15 +72,15 @@ func memoryInUse() int {
 
 // serve runs a gateway's HTTP server with the registry's routes, until the test ends.
 func serve(t testing.TB, s registry.Service) (addr string) {
-	edge, err := web.New(web.Params{
+	edge, err := httpapi.New(httpapi.Params{
 		Title: "test", Version: "test", Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
-		Limits:   web.DefaultLimits(),
-		Surfaces: []web.Surface{{Module: "registry", Routes: func(a *web.API) { api.AddRoutes(a, s, modules.Node{}, api.ReadPolicy{}) }}},
+		Limits:   httpapi.DefaultLimits(),
+		Surfaces: []httpapi.Surface{{Module: "registry", Routes: func(a *web.API) { api.AddRoutes(a, s, modules.Node{}, api.ReadPolicy{}) }}},
 	})
 	require.NoError(t, err)
-	l := web.DefaultLimits()
+	l := httpapi.DefaultLimits()
 	l.IdleGrace = time.Millisecond
-	server := web.NewServer(edge, l, slog.New(slog.DiscardHandler))
+	server := httpapi.NewServer(edge, l, slog.New(slog.DiscardHandler))
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	server.Start(ln, func(error) {})

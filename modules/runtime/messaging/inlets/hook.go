@@ -23,11 +23,11 @@ import (
 	"holon/transport/rpc"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/wire"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/tracedetail"
 	"holon/transport/status"
-	"holon/transport/web"
 )
 
 // webhookRequest is the part of a webhook's HTTP request that a gateway forwards to the module. Nodes of different releases exchange
@@ -239,14 +239,14 @@ func (in *webhookInput) Resolve(ctx huma.Context) []error {
 
 // WebhookRoutes returns the gateway's HTTP route for a webhook, POST /hooks/NAME. The route forwards each request by RPC to the module
 // that receives the webhook's messages. link must be the gateway's own rpc.Link.
-func WebhookRoutes(link rpc.Link, in broker.Inlet, hub *Hub, log *slog.Logger) web.Surface {
+func WebhookRoutes(link rpc.Link, in broker.Inlet, hub *Hub, log *slog.Logger) httpapi.Surface {
 	call := rpc.Bind(link, webhookRPCMethod(in))
 	success := http.StatusAccepted
 	if _, ok := in.Hook.(broker.Responder); ok {
 		success = http.StatusOK
 	}
-	route := web.Route{
-		Method: http.MethodPost, Path: webhookPath(in.Name), ID: "hook-" + in.Name, Access: web.Public, Status: success,
+	route := httpapi.Route{
+		Method: http.MethodPost, Path: webhookPath(in.Name), ID: "hook-" + in.Name, Access: httpapi.Public, Status: success,
 		Summary: "Send a message to the webhook " + in.Name,
 		About: "Accepts a message, such as a CloudEvent or plain JSON. The sender must authenticate (" + in.Hook.String() + "). " +
 			strconv.Itoa(success) + " means that the message is stored. A duplicate with the same ID has no further effect. " +
@@ -254,7 +254,7 @@ func WebhookRoutes(link rpc.Link, in broker.Inlet, hub *Hub, log *slog.Logger) w
 		Codes: []status.Code{status.Unauthenticated, status.StorageFull}, MaxBody: maxHookBodyBytes(in), Lenient: true,
 		MaxBodySetting: "inlets." + in.Name + ".max_bytes", AfterResponse: hub.refusalReporter(in.Name, log),
 	}
-	return web.Surface{Module: in.Module, Routes: func(a *web.API) {
+	return httpapi.Surface{Module: in.Module, Routes: func(a *httpapi.RouteTable) {
 		forward := func(ctx context.Context, req *webhookInput) (*responderOutput, error) {
 			reply, err := call(ctx, webhookRequest{Header: req.header, Body: req.RawBody, URL: []byte(a.PublicURL(req.request))})
 			if err != nil {
@@ -263,10 +263,10 @@ func WebhookRoutes(link rpc.Link, in broker.Inlet, hub *Hub, log *slog.Logger) w
 			return &responderOutput{cmp.Or(reply.ContentType, "text/plain; charset=utf-8"), reply.Body}, nil
 		}
 		if success == http.StatusOK {
-			web.Add(a, route, forward)
+			httpapi.Add(a, route, forward)
 			return
 		}
-		web.Add(a, route, func(ctx context.Context, req *webhookInput) (*acceptedOutput, error) {
+		httpapi.Add(a, route, func(ctx context.Context, req *webhookInput) (*acceptedOutput, error) {
 			_, err := forward(ctx, req)
 			return &acceptedOutput{map[string]string{}}, err
 		})

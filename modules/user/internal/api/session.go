@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holon/modules/user"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
 
@@ -44,7 +45,7 @@ func tokenResponse(ctx context.Context, s user.Session, err error) (*loginOut, e
 	if err != nil {
 		return nil, err
 	}
-	s.TokenType = web.SchemeOf(ctx)
+	s.TokenType = httpapi.SchemeOf(ctx)
 	web.SetTokens(ctx, web.Tokens{
 		Access: s.AccessToken, AccessTTL: time.Duration(s.ExpiresIn) * time.Second, Refresh: s.RefreshToken, RefreshTTL: refreshCookieTTL,
 	})

@@ -27,10 +27,10 @@ import (
 	"holon/transport/runtime/calls/calltree"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/mesh"
 	"holon/transport/runtime/peers/trust"
-	"holon/transport/web"
 )
 
 // off measures no request.
@@ -106,7 +106,7 @@ func request(b *testing.B, route string, split bool) func() {
 		all = slices.DeleteFunc(program(nil, nil), func(m modules.Module) bool { return m.Name == "site" })
 	}
 	ln := listen(b)
-	server := web.NewServer(startNodes(b, all, split), web.DefaultLimits(), slog.New(slog.DiscardHandler))
+	server := httpapi.NewServer(startNodes(b, all, split), httpapi.DefaultLimits(), slog.New(slog.DiscardHandler))
 	server.Start(ln, func(error) {})
 	client := &http.Client{Transport: new(http.Transport)}
 	b.Cleanup(func() {
@@ -153,7 +153,7 @@ func listen(b *testing.B) net.Listener {
 }
 
 // startNodes does what modulestest.Start does for a test, and returns the API of the last node.
-func startNodes(b *testing.B, all []modules.Module, split bool) (api *web.API) {
+func startNodes(b *testing.B, all []modules.Module, split bool) (api *httpapi.API) {
 	var names []string
 	for _, m := range all {
 		names = append(names, m.Name)
@@ -190,7 +190,7 @@ func startNodes(b *testing.B, all []modules.Module, split bool) (api *web.API) {
 		var out struct {
 			fx.In
 
-			API      *web.API `optional:"true"`
+			API      *httpapi.API `optional:"true"`
 			Calls    *rpc.Dispatcher
 			Handlers *adapter.Adapter
 			Host     *kernel.Host

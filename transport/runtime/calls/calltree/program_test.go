@@ -15,6 +15,7 @@ import (
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -115,7 +116,7 @@ func program(late *sync.WaitGroup, release <-chan struct{}) []modules.Module {
 // gateway has an authenticator that calls stock, and no user module.
 func gateway() modules.Module {
 	return gatewayfx.With(gatewayfx.Options{
-		Needs: []string{"stock"}, Authenticator: func(s client[stock]) web.Authenticator { return authenticator{s} },
+		Needs: []string{"stock"}, Authenticator: func(s client[stock]) httpapi.Authenticator { return authenticator{s} },
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 
 	"holon/modules/modulestest"
 	"holon/transport/contract"
-	"holon/transport/web"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // measure makes a request, and returns its tree and the response.
@@ -29,7 +29,7 @@ func measure(t *testing.T, n *modulestest.Node, path string) (contract.Tree, *ht
 	return journal.End(), w
 }
 
-func samplesOf(t *testing.T, n *modulestest.Node, route string) web.RouteSamples {
+func samplesOf(t *testing.T, n *modulestest.Node, route string) httpapi.RouteSamples {
 	t.Helper()
 	for _, r := range n.API.Samples() {
 		if r.Route == route {
@@ -37,7 +37,7 @@ func samplesOf(t *testing.T, n *modulestest.Node, route string) web.RouteSamples
 		}
 	}
 	require.FailNow(t, "no samples", route)
-	return web.RouteSamples{}
+	return httpapi.RouteSamples{}
 }
 
 // TestTreeIsTheSameInEveryMode has one program in one process, encoded, and with each module on its own node.

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/trust"
 	"holon/transport/runtime/wake"
-	"holon/transport/web"
 )
 
 const (
@@ -186,7 +186,7 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	defer p.adapter.endRequest(h, streaming)
 	if !h.admits(r) {
-		web.WriteProblem(w, r, errNotAdmitted)
+		httpapi.WriteProblem(w, r, errNotAdmitted)
 		return
 	}
 	if r.Header.Get("Expect") != "" {

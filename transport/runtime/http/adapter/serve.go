@@ -17,11 +17,11 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/http/httpchain"
 	"holon/transport/runtime/peers/trust"
 	"holon/transport/runtime/tracedetail"
 	"holon/transport/status"
-	"holon/transport/web"
 )
 
 // ServeLocal passes a request from a gateway in this process to a module's handler. The request's headers must identify the user; see
@@ -186,7 +186,7 @@ func (a *Adapter) handlePanic(ctx context.Context, h *moduleHandler, w *response
 		return http.ErrAbortHandler // a partial response must not appear to be complete
 	}
 	maps.DeleteFunc(w.Header(), func(name string, _ []string) bool { return name != headerRoute })
-	web.WriteProblem(w, r.WithContext(ctx), status.New(status.Internal, "", "internal error"))
+	httpapi.WriteProblem(w, r.WithContext(ctx), status.New(status.Internal, "", "internal error"))
 	return nil
 }
 

@@ -7,7 +7,7 @@ import (
 
 type loggerKey struct{}
 
-// WithLogger returns a context that tells web.WriteProblem where to log the cause of an internal error.
+// WithLogger returns a context that tells httpapi.WriteProblem where to log the cause of an internal error.
 func WithLogger(ctx context.Context, log *slog.Logger) context.Context {
 	return context.WithValue(ctx, loggerKey{}, log)
 }

@@ -1,6 +1,6 @@
 // Package httpserver serves the connections of HTTP clients with net/http. It limits how many connections may be open and how slow a
 // client may be, and it stops without losing a request. Routes and the format of errors are left to its [Handler]. The package is
-// holon's machinery, behind web.Server.
+// holon's machinery, behind httpapi.Server.
 //
 // # Connections
 //

@@ -16,7 +16,7 @@ import (
 	"holon/transport/runtime/wake"
 )
 
-// Limits bound the resources that clients can use. web.Limits describes the fields.
+// Limits bound the resources that clients can use. httpapi.Limits describes the fields.
 type Limits struct {
 	ReadHeaderTimeout, IdleTimeout, IdleGrace time.Duration
 	PingInterval, PingTimeout                 time.Duration
