@@ -20,7 +20,7 @@ import (
 // The module's constructors can then take a *sql.DB, an *events.Outbox and an *idempotency.Store. A transaction's function
 // may run more than once, and must change nothing outside the database.
 func Database(migrations fs.FS) Option {
-	return adding(kernel.Storage(migrations, ""))
+	return adding(wiring.Provide(moduledb.SQL), kernel.Storage(migrations, ""))
 }
 
 // Adopt is like [Database], for tables that already exist in a PostgreSQL schema, such as public. The module's SQL finds them by their
@@ -33,7 +33,7 @@ func Adopt(schema string) Option {
 	if schema == "" {
 		return adding(fx.Error(fmt.Errorf("modules.Adopt needs the name of a schema, such as %q", "public")))
 	}
-	return adding(kernel.Storage(nil, schema))
+	return adding(wiring.Provide(moduledb.SQL), kernel.Storage(nil, schema))
 }
 
 // Isolation sets the isolation level of the statements, transactions and event handlers of a module with [Database] or [Adopt], unless

@@ -20,7 +20,6 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
-	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
@@ -156,7 +155,7 @@ func TestNilIsNone(t *testing.T) {
 	var db *sql.DB
 	var outbox *events.Outbox
 	m := modules.New(contract.Contract{Module: "till", Topics: []contract.AnyTopic{wasSold}}, nil, (func() *cache)(nil), modules.Database(nil),
-		moduledb.SQL, fx.Populate(&db, &outbox), modules.Serve(nil, nil), modules.Schedules(nil), modules.ProvideState(nil),
+		fx.Populate(&db, &outbox), modules.Serve(nil, nil), modules.Schedules(nil), modules.ProvideState(nil),
 		modules.CallMiddleware(nil), modules.Run(func() modules.Runner { return nil }),
 		modules.On(wasSold, func(context.Context, sale) error { return nil }))
 	other := modules.New(contract.Contract{Module: "other"}, modules.Run(nil))

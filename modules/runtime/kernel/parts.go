@@ -152,7 +152,7 @@ func PlainHandler() fx.Option {
 func Storage(migrations fs.FS, adoptedSchema string) fx.Option {
 	return wiring.List(
 		wiring.Provide(newEventLog, newReleaseStore, newOutletPublisher, newOutbox, newAuthorsOutbox),
-		wiring.Provide(moduledb.SQL, func(db *moduledb.DB) *storage.DB { return (*storage.DB)(db) }),
+		wiring.Provide(func(db *moduledb.DB) *storage.DB { return (*storage.DB)(db) }),
 		wiring.Provide(func(db *moduledb.DB) recordsDB { return recordsDB{db} }),
 		wiring.ProvideToGroup("releases", func(s *release.Store, o *delivery.Outbox) *release.Store {
 			s.Takeover.SetOutbox(o)

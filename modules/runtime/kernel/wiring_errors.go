@@ -12,9 +12,11 @@ import (
 
 	"go.uber.org/dig"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/work/eventlog"
+	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/storage/steps"
 	"holon/transport/events"
@@ -32,10 +34,10 @@ func (p *modulePart) partByResult(typeKey wiring.Key) (name string, ok bool) {
 }
 
 // storageKeys lists the types that a module's constructors can take only if the module has a database.
-var storageKeys = slices.Concat(databaseKeys, []wiring.Key{
-	wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox](), wiring.KeyOf[*idempotency.Store](), wiring.KeyOf[*release.Store](),
-	wiring.KeyOf[recordsDB](),
-})
+var storageKeys = []wiring.Key{
+	wiring.KeyOf[*storage.DB](), wiring.KeyOf[*moduledb.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox](),
+	wiring.KeyOf[*idempotency.Store](), wiring.KeyOf[*release.Store](), wiring.KeyOf[recordsDB](),
+}
 
 // addDatabase is the advice for a module that lacks a database.
 const addDatabase = "add modules.Database(migrations), or modules.Database(nil) if it needs no tables"
@@ -164,7 +166,7 @@ func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Ke
 // explainMissingValueOfRoutes says why the function of modules.Routes cannot take the type typeKey, and what to do instead.
 func explainMissingValueOfRoutes(typeKey wiring.Key) string {
 	missing := "the results of the module's constructors"
-	if slices.Contains(storageKeys, typeKey) {
+	if typeKey == wiring.KeyOf[*sql.DB]() || slices.Contains(storageKeys, typeKey) {
 		missing = "the module's database"
 	}
 	return ", but routes run on the gateway's node, which does not have " + missing + ": move that work into a method of the module, and let " +
