@@ -49,7 +49,9 @@ func (c storeClient) Buy(ctx context.Context, p Purchase) (Purchase, error) { re
 
 func NewClient(l rpc.Link) Store { return storeClient(rpc.Bind(l, buy)) }
 
-func Methods[T Store](impl T) []rpc.Handler { return []rpc.Handler{rpc.Handle(buy, impl.Buy)} }
+func Methods[T Store](impl T) []rpc.Handler {
+	return []rpc.Handler{rpc.Handle(buy, impl.Buy)}
+}
 
 type service struct {
 	db     *sql.DB

@@ -80,7 +80,9 @@ func TestAllowKeepsTheUser(t *testing.T) {
 			return contract.PrincipalOf(ctx).WithSignature(contract.Signature{}), nil
 		})}
 	})
-	middle := module(pass, func(client principalClient) []rpc.Handler { return []rpc.Handler{rpc.Handle(pass, client)} }, "last")
+	middle := module(pass, func(client principalClient) []rpc.Handler {
+		return []rpc.Handler{rpc.Handle(pass, client)}
+	}, "last")
 	modulestest.Each(t, []modules.Module{last.Allow(who, "middle"), middle.Grant(pass, "first")}, func(t *testing.T, n *modulestest.Node) {
 		byGateway := modulestest.Client[principalClient](n, "middle", contract.Gateway)
 		got, err := byGateway(modulestest.As(t, "ada", "editor"), ping{})

@@ -15,7 +15,7 @@ import (
 	"holon/modules/registry/registryfx"
 	"holon/modules/runtime/kernel"
 	"holon/modules/user/userfx"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -44,7 +44,7 @@ func TestEveryPlacement(t *testing.T) {
 				fx.In
 
 				Host       *kernel.Host
-				Dispatcher *rpc.Dispatcher
+				Dispatcher *dispatch.Dispatcher
 				Board      *kernel.StatusTable
 				API        *httpapi.API `optional:"true"`
 			}

@@ -12,6 +12,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/status"
 )
 
@@ -51,7 +52,7 @@ func TestHostStartsAndStops(t *testing.T) {
 	t.Parallel()
 	d := &runnerLog{}
 	var b *kernel.StatusTable
-	var dispatcher *rpc.Dispatcher
+	var dispatcher *dispatch.Dispatcher
 	h := buildHost(t, t.TempDir(), []modules.Module{toyWithRunner(d, "c", nil), toyWithRunner(d, "a", nil), toy("b", nil)}, &b, &dispatcher)
 	ask := rpc.Bind(dispatcher.For("node"), method("a", "node"))
 
@@ -79,7 +80,7 @@ func TestRunnerThatFailsToStart(t *testing.T) {
 	t.Parallel()
 	d, fault := &runnerLog{}, errors.New("no luck")
 	var b *kernel.StatusTable
-	var dispatcher *rpc.Dispatcher
+	var dispatcher *dispatch.Dispatcher
 	h := buildHost(t, t.TempDir(),
 		[]modules.Module{toyWithRunner(d, "a", nil), toyWithRunner(d, "b", nil), toyWithRunner(d, "c", fault), toyWithRunner(d, "d", nil)}, &b, &dispatcher)
 	err := h.Start(t.Context())

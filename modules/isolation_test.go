@@ -24,6 +24,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -53,7 +54,8 @@ func TestModulesProvideTheSameTypes(t *testing.T) {
 
 func TestOptionsOfFxAreParts(t *testing.T) {
 	t.Parallel()
-	takesFromNode := func(*slog.Logger, prometheus.Registerer, trace.TracerProvider, mail.Sender, modules.Node, rpc.Link) {}
+	takesFromNode := func(*slog.Logger, prometheus.Registerer, trace.TracerProvider, mail.Sender, modules.Node, rpc.Link) {
+	}
 	for name, parts := range map[string][]any{
 		"values of the node":       {fx.Invoke(takesFromNode)},
 		"a needed module's client": {fx.Module("inner", fx.Invoke(func(*pinger) {})), modules.Needs("b")},
@@ -109,7 +111,7 @@ func TestModuleTakesWhatTheNodeHas(t *testing.T) {
 		fx.In
 
 		Board      *kernel.StatusTable
-		Dispatcher *rpc.Dispatcher
+		Dispatcher *dispatch.Dispatcher
 		Node       modules.Node
 		Absent     *cache `optional:"true"`
 	}

@@ -23,6 +23,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
@@ -132,7 +133,7 @@ func TestMoveUnderCallsAndEvents(t *testing.T) {
 	defer l.stop()
 	for key, n := range map[string]*clusterNode{"source": a, "target": b, "third": c} {
 		link := n.calls.For("z")
-		sells, named := rpc.Bind(link, sell), rpc.BindAt(link, method("z", "z"))
+		sells, named := rpc.Bind(link, sell), dispatch.BindAt(link, method("z", "z"))
 		sales[key] = l.add(func(round int64) error {
 			// On a busy machine the calls would outrun the events, and the backlog would grow without limit.
 			for tick := time.Tick(5 * time.Millisecond); int(round) > len(tr.committedFor(key))+50 && !l.over.Load(); {

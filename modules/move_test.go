@@ -24,6 +24,7 @@ import (
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/status"
@@ -150,7 +151,7 @@ func TestModuleThatFailsOnArrivalCanLeaveAgain(t *testing.T) {
 func TestHoldWaitsBrieflyForRunningCalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var calls *rpc.Dispatcher
+		var calls *dispatch.Dispatcher
 		var handlers *adapter.Adapter
 		release, slow := make(chan struct{}), method("a", "z")
 		a := modules.New(contract.Contract{Module: "a", Major: 1, Methods: []contract.Described{slow}})
@@ -212,7 +213,7 @@ func TestHoldWaitsBrieflyForRunningCalls(t *testing.T) {
 
 func TestWorkGoesOnAfterAHoldIsGivenUp(t *testing.T) {
 	t.Parallel()
-	var calls *rpc.Dispatcher
+	var calls *dispatch.Dispatcher
 	tr := &trade{committed: make(map[string][]int64)}
 	shop, inside := tr.shop(), make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())

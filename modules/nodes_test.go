@@ -16,7 +16,7 @@ import (
 	"holon/modules"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/http/httpapi"
@@ -38,7 +38,7 @@ type testCluster struct {
 type clusterNode struct {
 	*kernel.Host
 	instance string
-	calls    *rpc.Dispatcher
+	calls    *dispatch.Dispatcher
 	mesh     *mesh.Node
 	statuses *kernel.StatusTable
 	api      *httpapi.API

@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/terminal/exit"
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/peers/trust"
 	"holon/transport/runtime/peers/wire"
 	"holon/transport/runtime/testkit/testenv"
@@ -87,7 +87,7 @@ func TestCallPermissionsInAllPlacements(t *testing.T) {
 // nothing is executed.
 func callInProcess(t *testing.T, c contract.Caller) (refused map[string]bool) {
 	t.Helper()
-	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
+	d, err := dispatch.New(dispatch.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	require.NoError(t, err)
 	link, left := d.For(c), cancelledContext(t)
 	refused = make(map[string]bool)

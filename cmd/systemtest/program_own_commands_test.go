@@ -61,7 +61,9 @@ func blogProgram() cmd.Program {
 		modules.Handler(modules.HTTP{Prefix: "/pages/", Access: web.Public, Handler: newBlogPages}))
 	voices := modules.New(contract.Contract{Module: "voice", Major: 1, Methods: []contract.Described{shout, whisper}},
 		fx.Invoke(func(trace.TracerProvider) {}),
-		modules.Serve(func(l rpc.Link) voiceClient { return voiceClient{rpc.Bind(l, shout), rpc.Bind(l, whisper)} }, func() []rpc.Handler {
+		modules.Serve(func(l rpc.Link) voiceClient {
+			return voiceClient{rpc.Bind(l, shout), rpc.Bind(l, whisper)}
+		}, func() []rpc.Handler {
 			louder := func(_ context.Context, p phrase) (phrase, error) {
 				if p.Text == "" {
 					return p, status.New(status.Invalid, "no_text", "there is nothing to say").With(status.DetailHint, "give a word")

@@ -14,7 +14,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/mesh"
 	"holon/transport/runtime/peers/trust"
@@ -132,7 +132,7 @@ func (p *networkedNode) connect(t *testing.T, callees []string) {
 		}
 		require.Eventually(t, func() bool {
 			_ = p.unit.dispatcher.SendRaw(t.Context(), "", module+".", nil, nil) // the method does not exist; the call only triggers a dial
-			return slices.ContainsFunc(p.mesh.Remote().States(module), func(s rpc.State) bool { return s.Connected })
+			return slices.ContainsFunc(p.mesh.Remote().States(module), func(s dispatch.State) bool { return s.Connected })
 		}, waitTimeout, time.Millisecond, "test node %s cannot connect to module %s", p.name, module)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/watching"
 	"holon/modules/runtime/work/flow"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/http/httpapi"
@@ -27,7 +27,7 @@ import (
 type holonNode struct {
 	placed     []string
 	api        *httpapi.API
-	dispatcher *rpc.Dispatcher
+	dispatcher *dispatch.Dispatcher
 	adapter    *adapter.Adapter
 	host       *kernel.Host
 	watchHub   *watching.Hub

@@ -16,14 +16,14 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 )
 
 func TestRegistryLeavesAndComesBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var h *kernel.Host
-		var calls *rpc.Dispatcher
+		var calls *dispatch.Dispatcher
 		m, desk, admin := registryfx.Module(), new(atomic.Pointer[registryfx.Admin]), new(atomic.Pointer[registry.Admin])
 		p := kernel.Placement{All: kernel.OpenAll(m), Placed: []string{m.Name}, Settings: map[string]any{m.Name: kernel.Open(m).Settings()}}
 		require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&h, &calls),

@@ -31,7 +31,7 @@ type Method[Req, Resp any] struct {
 	// Looks marks a read-only method that shows state to operators, and whose reply every node may see. Any node of the cluster may
 	// call such a method, with [Node] as the caller. Even a node that may not send commands to other nodes can do so.
 	//
-	// If the method does change something, it must check its caller with rpc.PeerOf.
+	// If the method does change something, it must check its caller with dispatch.PeerOf.
 	Looks bool
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 )
 
 // The methods that two nodes call on each other while a module moves from the source node to the target node. Neither node needs the
@@ -23,7 +24,7 @@ type MovePeerClient struct {
 
 // NewMovePeerClient returns a MovePeerClient that sends its calls over the given RPC link.
 func NewMovePeerClient(link rpc.Link) MovePeerClient {
-	return MovePeerClient{Send: rpc.BindAt(link, MethodMoveMessage), Query: rpc.BindAt(link, MethodMoveQuery)}
+	return MovePeerClient{Send: dispatch.BindAt(link, MethodMoveMessage), Query: dispatch.BindAt(link, MethodMoveQuery)}
 }
 
 // The admin paths that set up the move of a module. The node that received the MoveRequest calls them on the source and target nodes.

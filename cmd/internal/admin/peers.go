@@ -8,6 +8,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 )
 
 // NodeContract has the methods that nodes call on each other on behalf of an operator. They use the same connections as the calls of
@@ -50,9 +51,9 @@ type PeerClient struct {
 // NewPeerClient returns a client for admin calls to other nodes, which sends them over the given RPC link.
 func NewPeerClient(link rpc.Link) PeerClient {
 	return PeerClient{
-		Status: rpc.BindAt(link, MethodStatus), Counters: rpc.BindAt(link, MethodCounters), Events: rpc.BindAt(link, MethodEvents),
-		ForwardRead: rpc.BindAt(link, MethodForwardRead), ForwardCommand: rpc.BindAt(link, MethodForwardCommand),
-		Drain: rpc.BindAt(link, MethodDrain), Undrain: rpc.BindAt(link, MethodUndrain),
+		Status: dispatch.BindAt(link, MethodStatus), Counters: dispatch.BindAt(link, MethodCounters), Events: dispatch.BindAt(link, MethodEvents),
+		ForwardRead: dispatch.BindAt(link, MethodForwardRead), ForwardCommand: dispatch.BindAt(link, MethodForwardCommand),
+		Drain: dispatch.BindAt(link, MethodDrain), Undrain: dispatch.BindAt(link, MethodUndrain),
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/status"
 )
 
@@ -178,7 +178,7 @@ func newModuleClientConnector(e program.CommandEnvironment) *moduleClientConnect
 // connect finds a running node, and creates a module client that sends its calls through that node. The result is stored in *client,
 // so the argument must be a pointer to a variable of the client's interface type.
 func (c *moduleClientConnector) connect(ctx context.Context, client any) error {
-	calls, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
+	calls, err := dispatch.New(dispatch.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	if err != nil {
 		return err
 	}

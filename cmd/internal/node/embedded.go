@@ -7,7 +7,7 @@ import (
 
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -16,7 +16,7 @@ import (
 type Embedded struct {
 	// Handler serves the gateway's routes, and Calls reaches the modules.
 	Handler http.Handler
-	Calls   *rpc.Dispatcher
+	Calls   *dispatch.Dispatcher
 	// Cancel begins to stop the node.
 	Cancel context.CancelFunc
 

@@ -24,7 +24,7 @@ import (
 	"holon/modules/user"
 	"holon/transport/capacity"
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
@@ -41,7 +41,7 @@ type injectedDependencies struct {
 	Host         *kernel.Host
 	StatusTable  *kernel.StatusTable
 	Network      *clusterNetwork
-	Calls        *rpc.Dispatcher
+	Calls        *dispatch.Dispatcher
 	Guards       *balance.Guards
 	Handlers     *adapter.Adapter
 	AdminClients *adminClients

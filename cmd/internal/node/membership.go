@@ -19,7 +19,7 @@ import (
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/wake"
@@ -35,7 +35,7 @@ type clusterMembership struct {
 		Withdraw(module string)
 		Events() *delivery.Admin
 	}
-	calls    *rpc.Dispatcher
+	calls    *dispatch.Dispatcher
 	unjoined *unjoinedMonitor
 	// fail stops the node with an error.
 	fail func(error)

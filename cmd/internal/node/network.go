@@ -23,7 +23,7 @@ import (
 	"holon/modules"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/mesh"
 	"holon/transport/runtime/peers/trust"
@@ -34,7 +34,7 @@ import (
 type clusterNetwork struct {
 	cluster *cluster.Cluster
 	mesh    *mesh.Node
-	remote  *rpc.Remote
+	remote  *dispatch.Remote
 	// peerAuth authenticates the other end of each connection between nodes.
 	peerAuth *trust.PeerAuth
 
@@ -47,7 +47,7 @@ type clusterNetwork struct {
 // provideNetwork returns the option that adds the network and its components to the fx graph.
 func provideNetwork() fx.Option {
 	return wiring.Export(newNetwork, newCanaryGuards,
-		func(w *clusterNetwork) *rpc.Remote { return w.remote }, func(w *clusterNetwork) *cluster.Cluster { return w.cluster },
+		func(w *clusterNetwork) *dispatch.Remote { return w.remote }, func(w *clusterNetwork) *cluster.Cluster { return w.cluster },
 		func(w *clusterNetwork) *trust.PeerAuth { return w.peerAuth }, func(w *clusterNetwork) *mesh.Node { return w.mesh })
 }
 

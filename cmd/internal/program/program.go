@@ -16,7 +16,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -70,7 +70,7 @@ func (p Program) HasExampleShop() bool {
 
 // NewClient builds a client that makes its calls through a dispatcher, as the given caller. client points to a variable for the result.
 // NewClient tries each module until one provides a value of that type, and reports whether any module did.
-func (p Program) NewClient(calls *rpc.Dispatcher, caller contract.Caller, client any) bool {
+func (p Program) NewClient(calls *dispatch.Dispatcher, caller contract.Caller, client any) bool {
 	return slices.ContainsFunc(p.Modules, func(m kernel.Module) bool {
 		part, err := kernel.Part(p.Modules, string(caller), caller, []string{m.Name}, wiring.Populate(client))
 		return err == nil && fx.New(fx.NopLogger, fx.Supply(calls, slog.New(slog.DiscardHandler)), part).Err() == nil

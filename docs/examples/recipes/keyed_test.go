@@ -76,7 +76,9 @@ func TestKeyedRoute(t *testing.T) {
 	stock := modules.New(contract.Contract{Module: "stock", Major: 1, Methods: []contract.Described{reserve}},
 		func(db *sql.DB, replies *idempotency.Store) *stockService { return &stockService{db, replies} },
 		modules.Serve(func(l rpc.Link) StockClient { return StockClient{rpc.Bind(l, reserve)} },
-			func(s *stockService) []rpc.Handler { return []rpc.Handler{rpc.Handle(reserve, s.Reserve)} }),
+			func(s *stockService) []rpc.Handler {
+				return []rpc.Handler{rpc.Handle(reserve, s.Reserve)}
+			}),
 		modules.Database(tables), modules.Routes(addCartRoute))
 	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.Module(), userfx.Module(), stock})
 	_, token := n.SignUp(t, "ada@example.com")

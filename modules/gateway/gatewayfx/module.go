@@ -26,6 +26,7 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/user"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
@@ -82,7 +83,7 @@ func newKeyring(s edge.Accounts, n modules.Node, settings *Settings, log *slog.L
 func newRevocations(s edge.Accounts, k *auth.Keyring, link rpc.Link, n modules.Node, log *slog.Logger) *auth.Revocations {
 	p := auth.RevocationsParams{Keys: k, Path: filepath.Join(n.Dir, "revocations.jsonl"), Log: log, Now: time.Now}
 	if _, hasUser := s.(user.Service); hasUser {
-		p.List = rpc.BindBackground(link, user.ListRevocations)
+		p.List = dispatch.BindBackground(link, user.ListRevocations)
 	}
 	return auth.NewRevocations(p)
 }
@@ -131,7 +132,7 @@ func newCertificateManager(p certificateManagerParams) (_ *acme.Manager, err err
 		Hosts: s.Hosts, Directory: s.Directory, Issuer: acme.NewClient(s.Directory, s.Email, binding, p.Node.Roots),
 		File: file, FilePath: p.Settings.TLS.CertFile, DataDir: p.Node.DataDir,
 		HandshakeWait: p.Settings.ReadHeaderTimeout * 4 / 5, // a handshake must finish within ReadHeaderTimeout
-		Self:          p.Node.Name, Peers: edge.NewPeerGatewayLister(p.Cluster), CallPeer: rpc.BindAt(p.Link, gateway.Certificates),
+		Self:          p.Node.Name, Peers: edge.NewPeerGatewayLister(p.Cluster), CallPeer: dispatch.BindAt(p.Link, gateway.Certificates),
 		PublicAddr: func() string { return p.Node.Ports.All()["http"] }, Log: p.Log,
 	}), nil
 }

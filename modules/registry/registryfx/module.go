@@ -22,6 +22,7 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/user"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/http/check"
 	"holon/transport/web"
 )
@@ -82,7 +83,7 @@ type optionalUserModule struct {
 
 func newCore(v core.View, n modules.Node, run moduleStartID, s *Settings, l rpc.Link, u optionalUserModule, log *slog.Logger) *core.Core {
 	p := core.Params{
-		Node: n.Name, Boot: string(run), View: v, Sync: rpc.BindAt(l, registry.Sync), Fetch: rpc.BindAt(l, registry.Fetch),
+		Node: n.Name, Boot: string(run), View: v, Sync: dispatch.BindAt(l, registry.Sync), Fetch: dispatch.BindAt(l, registry.Fetch),
 		Control: dialControl(n.Ports), Roots: n.Roots, MaxLeases: s.MaxLeases, GuardMin: s.GuardMin, Log: log,
 		Withdrawn: l.Withdrawn,
 	}

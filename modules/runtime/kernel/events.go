@@ -15,7 +15,7 @@ import (
 	"holon/modules/runtime/work/eventlog"
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/bus"
 	"holon/transport/runtime/delivery/consumer"
@@ -38,7 +38,7 @@ func provideEventServices() fx.Option {
 	return wiring.Group(shared, wiring.Invoke(validateOutlets))
 }
 
-func newDirectPublisher(l *bus.Local, d *rpc.Dispatcher, p Placement, o optionalNodeServices) *bus.Direct {
+func newDirectPublisher(l *bus.Local, d *dispatch.Dispatcher, p Placement, o optionalNodeServices) *bus.Direct {
 	return bus.NewDirect(l, bus.NewTransport(d, o.Remote, p.subscribers()))
 }
 
@@ -138,7 +138,7 @@ func (w watchedTopics) newReceiver(hub *watching.Hub, watchers []delivery.Watche
 // newWatchHub creates the hub that broadcasts events to every instance of the modules that have requested them. The hub gets the
 // declarations of all modules of the program, because it also sends events to other nodes. A module receives from the hub only between
 // moduleRun.start and moduleRun.stop.
-func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalNodeServices, log *slog.Logger, metrics prometheus.Registerer) (*watching.Hub, error) {
+func newWatchHub(p Placement, d *dispatch.Dispatcher, o optionalNodeServices, log *slog.Logger, metrics prometheus.Registerer) (*watching.Hub, error) {
 	params := watching.Params{Dispatcher: d, Remote: o.Remote, Log: log, Metrics: metrics}
 	for _, m := range p.All {
 		for _, w := range []watchedTopics{topicsWatchedByImplementation(m), topicsWatchedByRoutes(m)} {

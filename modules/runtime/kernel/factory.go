@@ -12,7 +12,7 @@ import (
 	"holon/modules/runtime/kernel/runmetrics"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/watching"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery/bus"
 	"holon/transport/runtime/http/adapter"
 )
@@ -22,7 +22,7 @@ const totalPageCache = 56 << 20
 
 // nodeServices holds the objects that all modules on a node share.
 type nodeServices struct {
-	dispatcher  *rpc.Dispatcher
+	dispatcher  *dispatch.Dispatcher
 	adapter     *adapter.Adapter
 	localEvents *bus.Local
 	watchHub    *watching.Hub

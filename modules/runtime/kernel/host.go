@@ -21,7 +21,7 @@ import (
 	"holon/modules/runtime/messaging/watching"
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/scheduler"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/bus"
 	"holon/transport/runtime/http/adapter"
@@ -61,7 +61,7 @@ type optionalMeshParams struct {
 
 // newHost creates the Host, and constructs the modules that the node starts with.
 func newHost(
-	l *wiringLayout, shared moduleComponents, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *bus.Local, statuses *StatusTable, log *slog.Logger,
+	l *wiringLayout, shared moduleComponents, values wiring.Values, d *dispatch.Dispatcher, a *adapter.Adapter, local *bus.Local, statuses *StatusTable, log *slog.Logger,
 	registry prometheus.Registerer, hub *watching.Hub, inletHub *inlets.Hub, optional optionalMeshParams, node Node,
 ) (*Host, error) {
 	metrics, err := runmetrics.New(registry)

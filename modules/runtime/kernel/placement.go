@@ -22,6 +22,7 @@ import (
 	"holon/modules/runtime/messaging/mailer"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/http/httpapi"
@@ -118,13 +119,13 @@ func (p Placement) sharedServiceOptions(l *wiringLayout) fx.Option {
 type optionalNodeServices struct {
 	fx.In
 
-	Remote *rpc.Remote          `optional:"true"`
+	Remote *dispatch.Remote     `optional:"true"`
 	Tracer trace.TracerProvider `optional:"true"`
 }
 
-func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer, o optionalNodeServices) (*rpc.Dispatcher, error) {
+func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer, o optionalNodeServices) (*dispatch.Dispatcher, error) {
 	grants, allows := callersAddedByProgram(p.All)
-	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Reclassify: unfit.AsInvalid,
+	return dispatch.New(dispatch.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Reclassify: unfit.AsInvalid,
 		Tracer: tracerOrNil(o.Tracer), Grants: grants, Allows: allows})
 }
 
@@ -307,7 +308,7 @@ func Part(all []Module, name string, caller contract.Caller, needs []string, opt
 func newFxModuleWithClients(name string, caller contract.Caller, needed []Module, options ...fx.Option) fx.Option {
 	module, _, _ := strings.Cut(name, ".")
 	scope := []fx.Option{
-		wiring.Provide(func(d *rpc.Dispatcher) rpc.Link { return d.For(caller) }),
+		wiring.Provide(func(d *dispatch.Dispatcher) rpc.Link { return d.For(caller) }),
 		wiring.Provide(func() enclosingModuleName { return enclosingModuleName(module) }),
 		wiring.Provide(func(p Placement) (enclosingModule, error) {
 			m, err := findModule(p.All, module)

@@ -52,7 +52,7 @@ type frame struct {
 // classifyFrame also ends the search at a call between modules, because the frames beyond belong to the calling module.
 func classifyFrame(function, location string) frame {
 	if !isOwnCode(function, location) {
-		return frame{endsSearch: strings.HasPrefix(function, "holon/transport/rpc.")}
+		return frame{endsSearch: strings.HasPrefix(function, "holon/transport/runtime/calls/dispatch.")}
 	}
 	parts := strings.Split(location, "/") // the last four are enough to find the file, and reveal little about the build machine
 	return frame{site: path.Join(parts[max(len(parts)-4, 0):]...), endsSearch: true}

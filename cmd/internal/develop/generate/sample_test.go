@@ -20,6 +20,7 @@ import (
 	"holon/cmd/internal/develop/generate/testdata/money/v2"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -63,7 +64,7 @@ func TestOptionsOfTheSample(t *testing.T) {
 
 func newSampleClient(t *testing.T, handlers []rpc.Handler) giftcard.Service {
 	t.Helper()
-	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
+	d, err := dispatch.New(dispatch.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	require.NoError(t, err)
 	require.NoError(t, d.Register(giftcard.Contract, handlers...))
 	d.Serve(giftcard.Contract.Module)

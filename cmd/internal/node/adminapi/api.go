@@ -9,6 +9,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/livemap"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/status"
 )
 
@@ -113,7 +114,7 @@ func (a *API) mountForwardableRoutes(mux *http.ServeMux, forward *requestForward
 
 // RegisterPeerMethods registers the handlers for admin calls from other nodes. They become reachable once the dispatcher serves
 // admin.NodeContract.
-func (a *API) RegisterPeerMethods(calls *rpc.Dispatcher) error {
+func (a *API) RegisterPeerMethods(calls *dispatch.Dispatcher) error {
 	forward := a.newForwarder()
 	return calls.Register(admin.NodeContract,
 		rpc.Handle(admin.MethodStatus, func(ctx context.Context, _ admin.StatusRequest) (admin.NodeStatus, error) { return a.Status(ctx), nil }),
@@ -127,7 +128,7 @@ func (a *API) RegisterPeerMethods(calls *rpc.Dispatcher) error {
 		}),
 		rpc.Handle(admin.MethodMoveQuery, a.Moves.Source.ReportMoveOutcome),
 		rpc.Handle(admin.MethodMoveMessage, func(ctx context.Context, m admin.MoveMessage) (admin.MoveAck, error) {
-			return a.Moves.Target.ReceiveMessage(ctx, rpc.PeerOf(ctx), m)
+			return a.Moves.Target.ReceiveMessage(ctx, dispatch.PeerOf(ctx), m)
 		}),
 		rpc.Handle(admin.MethodDrain, func(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
 			reply, err := a.Drain.drain(ctx, r)

@@ -15,7 +15,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/configs/runtime/loader"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
 )
@@ -29,7 +29,7 @@ type ClusterHandler struct {
 	Cluster  *cluster.Cluster
 	Peers    admin.PeerClient
 	// Instances returns this node's connection and load-balancing state for a module's instances on other nodes.
-	Instances func(module string) []rpc.State
+	Instances func(module string) []dispatch.State
 	Guards    *balance.Guards
 	// Ready reports whether this node is neither starting nor stopping. Status returns this node's status.
 	Ready  func() bool

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
 )
@@ -56,7 +56,7 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 
 // rateCandidateNode returns the load balancer's verdict on a node as the target of a module's calls, with the reasons. isLocal is true
 // if the given node is the local node. readyLocally is true if the module is ready on the local node.
-func rateCandidateNode(node cluster.Node, module cluster.ModuleState, isLocal, readyLocally bool, moduleContract contract.Contract, connections []rpc.State) admin.CandidateNode {
+func rateCandidateNode(node cluster.Node, module cluster.ModuleState, isLocal, readyLocally bool, moduleContract contract.Contract, connections []dispatch.State) admin.CandidateNode {
 	out := admin.CandidateNode{Node: node.Name, Boot: node.Boot, Place: "remote", Address: node.Addr, State: module.State.String(), Verdict: admin.VerdictFirst}
 	if node.State != cluster.Ready {
 		out.State = node.State.String()
@@ -71,7 +71,7 @@ func rateCandidateNode(node cluster.Node, module cluster.ModuleState, isLocal, r
 	if readyLocally {
 		setLoadBalancerVerdict(&out, admin.VerdictNever, "the module is ready on this node, so other nodes get no requests")
 	}
-	i := slices.IndexFunc(connections, func(s rpc.State) bool { return s.Instance.Node() == node.Name && s.Instance.Boot() == node.Boot })
+	i := slices.IndexFunc(connections, func(s dispatch.State) bool { return s.Instance.Node() == node.Name && s.Instance.Boot() == node.Boot })
 	// Gossip carries only the newest major version of the module's contract. The other node may still serve the version needed here,
 	// which only an open connection shows.
 	if module.Major != moduleContract.Major && (i < 0 || connections[i].Major != moduleContract.Major) {
@@ -93,7 +93,7 @@ func rateCandidateNode(node cluster.Node, module cluster.ModuleState, isLocal, r
 
 // rateByConnectionState updates a node's load-balancing rating from the calls that were sent to that node. It adds the calls in flight, an
 // ejection after failures, missing methods and connection errors.
-func rateByConnectionState(c *admin.CandidateNode, s rpc.State, moduleContract contract.Contract) {
+func rateByConnectionState(c *admin.CandidateNode, s dispatch.State, moduleContract contract.Contract) {
 	c.InFlight = s.InFlight
 	if !s.Until.IsZero() {
 		c.EjectedUntil = s.Until.UTC()

@@ -11,7 +11,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/peers/balance"
 )
 
@@ -29,12 +29,12 @@ func TestRateCandidate(t *testing.T) {
 	}
 	node := cluster.Node{Name: "n2", Boot: "b", Addr: "127.0.0.1:1", State: cluster.Ready}
 	ready := cluster.ModuleState{Name: "order", Major: order.Major, State: cluster.Ready}
-	known := rpc.State{State: balance.State{Instance: balance.Instance{ID: "n2~b"}, InFlight: 3}, Connected: true, Methods: methods}
+	known := dispatch.State{State: balance.State{Instance: balance.Instance{ID: "n2~b"}, InFlight: 3}, Connected: true, Methods: methods}
 	until := time.Now().Add(time.Minute).UTC()
 	for name, row := range map[string]struct {
 		node                  func(*cluster.Node)
 		module                func(*cluster.ModuleState)
-		known                 func(*rpc.State)
+		known                 func(*dispatch.State)
 		isLocal, readyLocally bool
 		verdict               string
 		reasons               string
@@ -49,11 +49,11 @@ func TestRateCandidate(t *testing.T) {
 		"draining":    {node: func(n *cluster.Node) { n.State = cluster.Draining }, verdict: admin.VerdictLast, reasons: "it is draining"},
 		"other major": {module: func(m *cluster.ModuleState) { m.Major = 9 }, verdict: admin.VerdictNever, reasons: "it runs major version 9, and this node needs 1"},
 		"this major beside another": {module: func(m *cluster.ModuleState) { m.Major = 9 },
-			known: func(s *rpc.State) { s.Major = order.Major }, verdict: admin.VerdictFirst},
-		"ejected": {known: func(s *rpc.State) { s.Until = until }, verdict: admin.VerdictLast, reasons: "it is ejected: calls to it failed"},
-		"lacks a method": {known: func(s *rpc.State) { s.Methods = methods[1:] }, verdict: admin.VerdictFirst,
+			known: func(s *dispatch.State) { s.Major = order.Major }, verdict: admin.VerdictFirst},
+		"ejected": {known: func(s *dispatch.State) { s.Until = until }, verdict: admin.VerdictLast, reasons: "it is ejected: calls to it failed"},
+		"lacks a method": {known: func(s *dispatch.State) { s.Methods = methods[1:] }, verdict: admin.VerdictFirst,
 			reasons: "it lacks the methods " + methods[0]},
-		"no connection": {known: func(s *rpc.State) { s.Connected, s.Failed = false, errors.New("refused") }, verdict: admin.VerdictFirst,
+		"no connection": {known: func(s *dispatch.State) { s.Connected, s.Failed = false, errors.New("refused") }, verdict: admin.VerdictFirst,
 			reasons: "no connection: refused"},
 	} {
 		n, m, s := node, ready, known
@@ -66,7 +66,7 @@ func TestRateCandidate(t *testing.T) {
 		if row.known != nil {
 			row.known(&s)
 		}
-		got := rateCandidateNode(n, m, row.isLocal, row.readyLocally, order, []rpc.State{s})
+		got := rateCandidateNode(n, m, row.isLocal, row.readyLocally, order, []dispatch.State{s})
 		require.Equal(t, row.verdict, got.Verdict, name)
 		require.Equal(t, row.reasons, strings.Join(got.Reasons, "; "), name)
 		if !row.isLocal {

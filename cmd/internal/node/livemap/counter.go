@@ -8,7 +8,7 @@ import (
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
@@ -18,7 +18,7 @@ import (
 type CounterCollector struct {
 	Node    modules.Node
 	Uptime  func() time.Duration
-	Calls   *rpc.Dispatcher
+	Calls   *dispatch.Dispatcher
 	Events  func() *delivery.Admin
 	Brokers func() admin.Brokers
 	Guards  *balance.Guards

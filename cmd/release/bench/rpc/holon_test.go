@@ -15,6 +15,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/trust"
 	"holon/transport/runtime/peers/wire"
@@ -77,7 +78,7 @@ func dialHolonMTLS(b testing.TB, addr string) (func(context.Context, string) err
 
 func serveNode(ln net.Listener, secure func(net.Conn) (net.Conn, error)) error {
 	registry := prometheus.NewRegistry()
-	d, err := rpc.New(rpc.Params{Log: discardLog, Metrics: registry})
+	d, err := dispatch.New(dispatch.Params{Log: discardLog, Metrics: registry})
 	if err != nil {
 		return err
 	}
@@ -111,7 +112,7 @@ func dialNode(b testing.TB, addr string, dial trust.DialFunc) (func(context.Cont
 	registry := prometheus.NewRegistry()
 	m, err := wire.NewMetrics(registry)
 	require.NoError(b, err)
-	remote, err := rpc.NewRemote(rpc.RemoteParams{
+	remote, err := dispatch.NewRemote(dispatch.RemoteParams{
 		Self: "client~boot", Modules: []contract.Contract{userContract}, Log: discardLog, Metrics: registry,
 		Instancer: func(string) sd.Instancer {
 			return sd.FixedInstancer{balance.Instance{ID: "server~boot", Addr: addr}.String()}
@@ -125,7 +126,7 @@ func dialNode(b testing.TB, addr string, dial trust.DialFunc) (func(context.Cont
 		},
 	})
 	require.NoError(b, err)
-	dispatcher, err := rpc.New(rpc.Params{Log: discardLog, Metrics: registry, Remote: remote})
+	dispatcher, err := dispatch.New(dispatch.Params{Log: discardLog, Metrics: registry, Remote: remote})
 	require.NoError(b, err)
 	remote.Start()
 	getUser := rpc.Bind(dispatcher.For(contract.Gateway), getUserMethod)

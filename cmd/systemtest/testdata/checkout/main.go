@@ -91,7 +91,9 @@ type bankClient struct {
 
 func bankModule() modules.Module {
 	return modules.New(contract.Contract{Module: "bank", Major: 1, Methods: []contract.Described{charge, refund}}, modules.Serve(
-		func(l rpc.Link) bankClient { return bankClient{rpc.Bind(l, charge), rpc.Bind(l, refund)} },
+		func(l rpc.Link) bankClient {
+			return bankClient{rpc.Bind(l, charge), rpc.Bind(l, refund)}
+		},
 		func() []rpc.Handler {
 			return []rpc.Handler{
 				rpc.Handle(charge, func(_ context.Context, o order) (order, error) { return o, nil }),

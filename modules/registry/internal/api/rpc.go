@@ -11,6 +11,7 @@ import (
 	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 )
 
 // Methods returns the RPC handlers for the registry's methods on one node.
@@ -50,7 +51,7 @@ func NewClient(l rpc.Link) registry.Service {
 	return &Client{
 		list: rpc.Bind(l, registry.List), get: rpc.Bind(l, registry.Get), nodes: rpc.Bind(l, registry.Nodes),
 		graph: rpc.Bind(l, registry.Graph), put: rpc.Bind(l, registry.Put), beat: rpc.Bind(l, registry.Beat),
-		drop: rpc.Bind(l, registry.Drop), changes: rpc.Bind(l, registry.Changes), changesAt: rpc.BindAt(l, registry.Changes),
+		drop: rpc.Bind(l, registry.Drop), changes: rpc.Bind(l, registry.Changes), changesAt: dispatch.BindAt(l, registry.Changes),
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"holon/modules/runtime/work/replies"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 )
 
 type (
@@ -55,7 +56,7 @@ func deployTill(n *testNode, methods ...contract.Described) (stored *replies.Sto
 
 // storeReply calls a method whose handler stores a paidCents, whatever its own reply is.
 func storeReply[Reply any](n *testNode, stored *replies.Store, m contract.Method[keyedPayment, Reply]) {
-	d, err := rpc.New(rpc.Params{Log: n.params.Log, Metrics: prometheus.NewRegistry()})
+	d, err := dispatch.New(dispatch.Params{Log: n.params.Log, Metrics: prometheus.NewRegistry()})
 	require.NoError(n.t, err)
 	handler := rpc.Handle(m, func(ctx context.Context, r keyedPayment) (reply Reply, err error) {
 		_, _, err = replies.Do(ctx, stored, "payment", r.Once, func(context.Context) (paidCents, error) { return paidCents{1, 5}, nil })

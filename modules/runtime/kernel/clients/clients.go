@@ -15,6 +15,7 @@ import (
 
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 )
 
 // Constructor holds the function that creates a module's client, which modules.Serve gets. It may be nil.
@@ -84,7 +85,7 @@ func callConstructor(constructor any, l rpc.Link) reflect.Value {
 // dummyRPCLink returns a dummy connection, for creating a client that is only inspected. Calls over it reach no handler and record
 // no metrics on the node.
 func dummyRPCLink() rpc.Link {
-	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
+	d, err := dispatch.New(dispatch.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	if err != nil {
 		panic(err) // cannot happen: the registry is empty, and the other parameters are constant
 	}

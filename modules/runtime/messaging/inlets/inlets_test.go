@@ -24,7 +24,7 @@ import (
 
 	"holon/modules/broker"
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/wire"
@@ -204,7 +204,7 @@ func TestRequestOfAnEarlierGateway(t *testing.T) {
 	t.Parallel()
 	run, store := newRecordedRun(t)
 	close(store.release)
-	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
+	d, err := dispatch.New(dispatch.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	require.NoError(t, err)
 	methods, handlers := run.WebhookRPCMethods()
 	require.NoError(t, d.Register(contract.Contract{Module: "pay", Methods: methods}, handlers...))

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
@@ -45,9 +45,9 @@ type Params struct {
 	// Declarations lists, for each module of the program, the topics that all its instances receive. Modules that run on other nodes
 	// are included.
 	Declarations []Declaration
-	Dispatcher   *rpc.Dispatcher
+	Dispatcher   *dispatch.Dispatcher
 	// Remote connects this node to the other nodes. It is nil if the node is not part of a cluster.
-	Remote  *rpc.Remote
+	Remote  *dispatch.Remote
 	Log     *slog.Logger
 	Metrics prometheus.Registerer
 }

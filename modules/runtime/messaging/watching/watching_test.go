@@ -18,7 +18,7 @@ import (
 
 	"holon/modules/runtime/messaging/watching"
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/balance"
@@ -94,7 +94,7 @@ func (c *cluster) startNode(name, module string) *node {
 		Cluster: func() string { return "test" }, Instancer: func(string) sd.Instancer { return c },
 	})
 	require.NoError(t, err)
-	d, err := rpc.New(rpc.Params{Log: log, Metrics: n.metrics, Remote: m.Remote()})
+	d, err := dispatch.New(dispatch.Params{Log: log, Metrics: n.metrics, Remote: m.Remote()})
 	require.NoError(t, err)
 	n.hub, err = watching.NewHub(watching.Params{
 		Declarations: []watching.Declaration{{Name: "eye", Host: "eye", Topics: topics}}, Dispatcher: d, Remote: m.Remote(), Log: log, Metrics: n.metrics,

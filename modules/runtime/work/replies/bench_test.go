@@ -11,6 +11,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 )
 
 // BenchmarkKeyedCall makes local calls with new keys, which store their replies on SQLite.
@@ -30,7 +31,7 @@ func BenchmarkKeyedCall(b *testing.B) {
 		reply, _, err := Do(ctx, f.Store, method.Name, s.Once, func(context.Context) (int, error) { return 7, nil })
 		return reply, err
 	})
-	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
+	d, err := dispatch.New(dispatch.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	require.NoError(b, err)
 	require.NoError(b, d.Register(contract.Contract{Module: "till", Major: 1, Methods: []contract.Described{method}}, handler))
 	d.Serve("till")

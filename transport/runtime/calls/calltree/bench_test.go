@@ -23,8 +23,8 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/user/userfx"
-	"holon/transport/rpc"
 	"holon/transport/runtime/calls/calltree"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/http/httpapi"
@@ -191,7 +191,7 @@ func startNodes(b *testing.B, all []modules.Module, split bool) (api *httpapi.AP
 			fx.In
 
 			API      *httpapi.API `optional:"true"`
-			Calls    *rpc.Dispatcher
+			Calls    *dispatch.Dispatcher
 			Handlers *adapter.Adapter
 			Host     *kernel.Host
 		}

@@ -94,7 +94,7 @@ func stackFrameAt(pc uintptr) *stackFrame {
 	parts := strings.Split(at.File, "/") // the last four identify order/internal/core/orders.go, and reveal little about the build machine
 	f := &stackFrame{
 		site:        path.Join(parts[max(len(parts)-4, 0):]...) + ":" + strconv.Itoa(at.Line),
-		inTransport: pkg == "holon/transport/rpc" || pkg == "holon/transport/web" || pkg == "holon/transport/runtime/http/httpapi" || pkg == "holon/transport/runtime/http/adapter",
+		inTransport: pkg == "holon/transport/runtime/calls/dispatch" || pkg == "holon/transport/web" || pkg == "holon/transport/runtime/http/httpapi" || pkg == "holon/transport/runtime/http/adapter",
 		generated:   strings.HasSuffix(at.File, ".gen.go"),
 	}
 	frameCache.Store(pc, f)

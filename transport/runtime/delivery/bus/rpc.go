@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/peers/wire"
 )
@@ -21,9 +21,9 @@ func batchMethod(subscriber string) string { return subscriber + "#batches" }
 
 // rpcTransport sends batches of events to other nodes over the node's RPC connections.
 type rpcTransport struct {
-	dispatcher *rpc.Dispatcher
+	dispatcher *dispatch.Dispatcher
 	// remote tracks the instances of modules on other nodes. It is nil on a node without a cluster.
-	remote *rpc.Remote
+	remote *dispatch.Remote
 	// affinity has a routing key for each subscriber, so that all its batches go to the same instance. Two instances that handled the
 	// batches would roll back each other's transactions. A subscriber with jobs has no key, because the relay chooses an instance
 	// for each event.
@@ -52,7 +52,7 @@ func (t rpcTransport) Send(ctx context.Context, instance, subscriber string, bat
 
 // NewTransport returns a transport that sends events over the node's RPC connections. remote is nil on a node without a cluster.
 // subscribers must list the subscribers of every module of the program.
-func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) Transport {
+func NewTransport(d *dispatch.Dispatcher, remote *dispatch.Remote, subscribers []contract.Subscriber) Transport {
 	c := rpcTransport{dispatcher: d, remote: remote, affinity: make(map[string]string)}
 	for _, s := range subscribers {
 		if jobs.LimitsOf(s).IsBatched() {
@@ -64,7 +64,7 @@ func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.
 
 // Register adds the rpc methods through which other nodes send events to the subscribers. Each method works only while d serves the
 // subscriber's module.
-func (l *Local) Register(d *rpc.Dispatcher, subscribers []contract.Subscriber) error {
+func (l *Local) Register(d *dispatch.Dispatcher, subscribers []contract.Subscriber) error {
 	var errs []error
 	for _, s := range subscribers {
 		handle := func(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error {

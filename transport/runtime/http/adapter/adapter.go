@@ -25,7 +25,7 @@ type Params struct {
 	Log *slog.Logger
 	// Tracer records a span for each request whose trace is sampled. It may be nil.
 	Tracer trace.TracerProvider
-	// Strict must be set if the dispatcher checks the principals of local calls; see rpc.Params.Strict.
+	// Strict must be set if the dispatcher checks the principals of local calls; see dispatch.Params.Strict.
 	Strict bool
 }
 

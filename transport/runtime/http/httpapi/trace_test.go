@@ -17,6 +17,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -29,7 +30,7 @@ type bookRequest struct{ ID string }
 // newBookCall returns a call to another module, for the test's routes.
 func newBookCall(t testing.TB) func(context.Context, bookRequest) (bookRequest, error) {
 	t.Helper()
-	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
+	d, err := dispatch.New(dispatch.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	require.NoError(t, err)
 	method := contract.Method[bookRequest, bookRequest]{Name: "shelf.get", Callers: []contract.Caller{contract.Gateway}}
 	require.NoError(t, d.Register(contract.Contract{Module: "shelf", Major: 1, Methods: []contract.Described{method}},

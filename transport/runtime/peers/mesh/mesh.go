@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/trust"
@@ -51,11 +51,11 @@ type Params struct {
 type Node struct {
 	params  Params
 	metrics *wire.Metrics
-	remote  *rpc.Remote
+	remote  *dispatch.Remote
 
 	// These fields handle incoming calls and HTTP requests, and are set by Attach. port is the HTTP server for gateways on other
 	// nodes, and stays nil if this node does not accept their requests.
-	dispatcher *rpc.Dispatcher
+	dispatcher *dispatch.Dispatcher
 	server     *wire.Server
 	port       *adapter.Port
 
@@ -71,7 +71,7 @@ func New(p Params) (*Node, error) {
 	if n.metrics, err = wire.NewMetrics(p.Metrics); err != nil {
 		return nil, fmt.Errorf("register metrics of connections: %w", err)
 	}
-	n.remote, err = rpc.NewRemote(rpc.RemoteParams{
+	n.remote, err = dispatch.NewRemote(dispatch.RemoteParams{
 		Self: n.instanceID(), Instancer: p.Instancer, Modules: p.Contracts, Patience: p.Wait, Dial: n.dial, Log: p.Log, Metrics: p.Metrics,
 		Guards: p.Guards, Version: p.Version,
 	})
@@ -81,13 +81,13 @@ func New(p Params) (*Node, error) {
 	return n, nil
 }
 
-// Remote returns the client for calls to other nodes. The caller passes it to rpc.New, and has to start and stop it.
-func (n *Node) Remote() *rpc.Remote { return n.remote }
+// Remote returns the client for calls to other nodes. The caller passes it to dispatch.New, and has to start and stop it.
+func (n *Node) Remote() *dispatch.Remote { return n.remote }
 
 // Attach sets the handlers for traffic from other nodes: dispatcher serves method calls, and httpAdapter serves the HTTP requests that
 // their gateways forward. maxGatewayConns limits the total number of connections from these gateways. If the limit is 0, the node
 // accepts no forwarded requests.
-func (n *Node) Attach(dispatcher *rpc.Dispatcher, httpAdapter *adapter.Adapter, maxGatewayConns int) (err error) {
+func (n *Node) Attach(dispatcher *dispatch.Dispatcher, httpAdapter *adapter.Adapter, maxGatewayConns int) (err error) {
 	n.dispatcher = dispatcher
 	p := wire.ServerParams{
 		Handler: dispatcher.HandleRequest, Hello: n.handshakeMessage, Secure: n.params.Trust.Accept, Check: n.checkPeer, Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
@@ -244,7 +244,7 @@ func (n *Node) Follow(module string, onChange func([]Instance)) (stop func()) {
 // parseRemoteInstances parses the entries that service discovery has reported for a module. It omits the instances on this node.
 func (n *Node) parseRemoteInstances(module string, instances []string) (found []Instance) {
 	for _, text := range instances {
-		// Skip an entry that cannot be parsed. rpc.Remote gets the same entries from service discovery, and logs the error.
+		// Skip an entry that cannot be parsed. dispatch.Remote gets the same entries from service discovery, and logs the error.
 		if in, err := balance.Parse(text); err == nil && in.Node() != n.params.Name {
 			found = append(found, Instance{Instance: in, Version: n.params.Version(module, in)})
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"holon/transport/rpc"
+	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/mesh"
@@ -36,7 +36,7 @@ func TestProbeFindsOnlyThatProcessOfTheSameCluster(t *testing.T) {
 		require.NoError(t, err)
 		n, err := mesh.New(p)
 		require.NoError(t, err)
-		d, err := rpc.New(rpc.Params{Log: p.Log, Metrics: p.Metrics, Remote: n.Remote()})
+		d, err := dispatch.New(dispatch.Params{Log: p.Log, Metrics: p.Metrics, Remote: n.Remote()})
 		require.NoError(t, err)
 		require.NoError(t, n.Attach(d, adapter.New(adapter.Params{Log: p.Log}), 1))
 		ln, err := net.Listen("tcp", "127.0.0.1:0")

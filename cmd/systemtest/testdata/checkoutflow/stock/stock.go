@@ -39,7 +39,9 @@ CREATE TABLE items (id text PRIMARY KEY, reserved bigint DEFAULT 0, released big
 // Module declares the module.
 func Module() modules.Module {
 	reserve, release, ship := method("reserve"), method("release"), method("ship")
-	newClient := func(l rpc.Link) Client { return Client{rpc.Bind(l, reserve), rpc.Bind(l, release), rpc.Bind(l, ship)} }
+	newClient := func(l rpc.Link) Client {
+		return Client{rpc.Bind(l, reserve), rpc.Bind(l, release), rpc.Bind(l, ship)}
+	}
 	return modules.New(contract.Contract{Module: "stock", Major: 1, Methods: []contract.Described{reserve, release, ship}},
 		modules.Database(migrations), modules.Serve(newClient, newMethods), probe.Routes("/stock/", newHandler))
 }

@@ -5,8 +5,9 @@ package budgetfx
 import (
 	"context"
 
-	"grants/modules/budget"
 	"holon/transport/rpc"
+
+	"grants/modules/budget"
 )
 
 // everyMethodOfTheContract is what the implementation of module budget must have.

@@ -5,8 +5,9 @@ package documentfx
 import (
 	"context"
 
-	"grants/modules/document"
 	"holon/transport/rpc"
+
+	"grants/modules/document"
 )
 
 // everyMethodOfTheContract is what the implementation of module document must have.

@@ -1,0 +1,10 @@
+package dispatch_test
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+// TestMain checks that no test leaks a goroutine.
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
