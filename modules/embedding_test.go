@@ -18,6 +18,7 @@ import (
 	"holon/modules/storage/idempotency"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -121,7 +122,7 @@ func (s *kiosk) execute(t *testing.T, statement string, args ...any) {
 }
 
 func newJobContext(t *testing.T) context.Context {
-	return contract.WithCause(t.Context(), uuid.Must(uuid.NewV7()).String())
+	return callctx.WithCause(t.Context(), uuid.Must(uuid.NewV7()).String())
 }
 
 func TestKeysSurviveMovedFields(t *testing.T) {

@@ -28,6 +28,7 @@ import (
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
@@ -459,7 +460,7 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		}
 		x.start(func(r *steps.Run) error { return cmp.Or(x.do(r, "a"), body(r)) })
 		x.after(0, steps.Waiting, "a")
-		earlierEvent := contract.WithCause(t.Context(), uuid.Must(uuid.NewV7()).String())
+		earlierEvent := callctx.WithCause(t.Context(), uuid.Must(uuid.NewV7()).String())
 		_, err := x.db.Exec(`UPDATE holon_flow_origin SET store_id = 'the store before the restore'`)
 		require.NoError(t, err)
 		require.Contains(t, x.after(2*time.Hour, steps.Parked, "a").Problem, "backup")
@@ -569,10 +570,10 @@ func TestFlowGivesEachAttemptItsTimeLimit(t *testing.T) {
 	x.start(func(r *steps.Run) error {
 		first, _ := steps.Do(r, "a", func(ctx context.Context, _ contract.Once) (string, error) {
 			<-ctx.Done()
-			return contract.CauseOf(ctx), nil
+			return callctx.CauseOf(ctx), nil
 		}, nil)
 		return r.Do("b", func(ctx context.Context, once contract.Once) error {
-			return x.step(fmt.Sprint("new job: ", contract.CauseOf(ctx) != first))(ctx, once)
+			return x.step(fmt.Sprint("new job: ", callctx.CauseOf(ctx) != first))(ctx, once)
 		}, nil)
 	})
 	x.after(0, steps.Done, "new job: true")

@@ -9,6 +9,7 @@ import (
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
+	"holon/transport/runtime/formats"
 )
 
 // RenamedFrom declares that the module had another name in earlier releases of the program. At its first start the module takes over the
@@ -16,7 +17,7 @@ import (
 // does nothing, so it can stay.
 func RenamedFrom(name string) Option {
 	return func(m kernel.Module) kernel.Module {
-		if !contract.IsModuleName(name) || name == m.Name || m.Heritage.RenamedFrom != "" {
+		if !formats.IsModuleName(name) || name == m.Name || m.Heritage.RenamedFrom != "" {
 			return withError(m, "a module takes modules.RenamedFrom once, with its last other name, not %q", name)
 		}
 		m.Heritage.RenamedFrom = name
@@ -29,7 +30,7 @@ func RenamedFrom(name string) Option {
 // then on, earlier releases cannot start. On an empty database the part does nothing, so it can stay.
 func TakeTables(from string, tables ...string) Option {
 	return func(m kernel.Module) kernel.Module {
-		isOtherModule := contract.IsModuleName(from) && from != m.Name
+		isOtherModule := formats.IsModuleName(from) && from != m.Name
 		areTableNames := len(tables) > 0 && !strings.ContainsAny(strings.Join(tables, ""), `"{}`)
 		if !isOtherModule || !areTableNames {
 			return withError(m, "modules.TakeTables takes the name of another module and those of its tables, not %q and %q", from, tables)
@@ -49,7 +50,7 @@ func TakeTables(from string, tables ...string) Option {
 // A handler that stays in its module needs no declaration if it keeps its function, and that is neither a closure nor generic.
 func TakeHandler(from string, topic contract.AnyTopic) Option {
 	return func(m kernel.Module) kernel.Module {
-		if module, purpose, _ := strings.Cut(from, "."); !contract.IsModuleName(module) || purpose == "" || topic == nil {
+		if module, purpose, _ := strings.Cut(from, "."); !formats.IsModuleName(module) || purpose == "" || topic == nil {
 			return withError(m, "modules.TakeHandler takes a subscriber, such as %q, and a topic, not %q", "fee.events", from)
 		}
 		p := release.Predecessor{Topic: topic.Info().Name, From: from, To: cmp.Or(m.EnclosingSubscriber, m.Name)}

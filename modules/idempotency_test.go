@@ -24,6 +24,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
@@ -168,7 +169,7 @@ func (s *keyedShop) ageReplies(t *testing.T, by time.Duration) {
 // asJob returns the context of a job whose event has the given age.
 func asJob(t *testing.T, age time.Duration) context.Context {
 	at := time.Now().Add(-age).UnixMilli()
-	return contract.WithCause(t.Context(), fmt.Sprintf("%08x-%04x-7000-8000-000000000000", at>>16, at&0xffff))
+	return callctx.WithCause(t.Context(), fmt.Sprintf("%08x-%04x-7000-8000-000000000000", at>>16, at&0xffff))
 }
 
 // TestIdempotencyKeys sends each first request to one replica, and its repeats to another. On SQLite both are the same.
@@ -316,7 +317,7 @@ func checkKeysOfJobs(a, b *keyedShop, run func(string, int, func(*testing.T))) {
 		modulestest.Refused(t, err, status.Invalid, keyReused)
 	})
 	run("one run uses a key for two users", 2, func(t *testing.T) {
-		ctx := contract.WithKeyScope(t.Context(), new(keyscope.Scope))
+		ctx := callctx.WithKeyScope(t.Context(), new(keyscope.Scope))
 		for _, user := range []string{"ada", "bob"} {
 			_, err := a.reserveOne(contract.WithPrincipal(ctx, contract.Principal{Subject: user}), r)
 			require.NoError(t, err)
@@ -341,7 +342,7 @@ func checkKeysOfClientsAndJobs(a, b *keyedShop, run func(string, int, func(*test
 		}
 	}
 	job := func(t *testing.T) context.Context { return asJob(t, 0) }
-	schedule := func(t *testing.T) context.Context { return contract.InBackground(t.Context()) }
+	schedule := func(t *testing.T) context.Context { return callctx.InBackground(t.Context()) }
 	user := func(t *testing.T) context.Context { return modulestest.As(t, "ada") }
 	withFingerprint := func(text string) reservation {
 		return reservation{SKUs: "x", Once: contract.Once{Key: "k", Fingerprint: []byte(text)}}

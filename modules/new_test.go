@@ -28,6 +28,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/runtime/wake"
 	"holon/transport/web"
@@ -81,7 +82,7 @@ func TestModulesOfNew(t *testing.T) {
 			n := modulestest.Start(t, mode, []modules.Module{
 				seller, toy("bell", []contract.Caller{"till"}),
 				modules.New(contract.Contract{Module: "mail"}, modules.Job(wasSold, func(ctx context.Context, s sale) error {
-					require.False(t, contract.InTransaction(ctx))
+					require.False(t, callctx.InTransaction(ctx))
 					mails <- s.Item
 					return nil
 				})),

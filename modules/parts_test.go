@@ -29,6 +29,7 @@ import (
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
@@ -56,7 +57,7 @@ func (e *effects) withPrefix(prefix string) []string {
 // handler returns a function for On or Job. In a transaction, it records its effect when that commits.
 func (e *effects) handler(effect string) func(context.Context, Purchase) error {
 	return func(ctx context.Context, _ Purchase) error {
-		if contract.InTransaction(ctx) {
+		if callctx.InTransaction(ctx) {
 			return storage.AfterCommit(ctx, func() { e.add(effect) })
 		}
 		e.add(effect)

@@ -23,6 +23,7 @@ import (
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
@@ -314,7 +315,7 @@ func TestStepThatHasPaidSurvivesADeploy(t *testing.T) {
 // attemptOf returns the context of a new attempt of a job. It is that of a step if work is the key of its calls.
 func (b *billing) attemptOf(work string) context.Context {
 	scope := &keyscope.Scope{Facts: keyscope.Facts{EventTime: time.Now().Unix()}, Origin: keyscope.Hash(work)}
-	return contract.WithKeyScope(b.t.Context(), scope)
+	return callctx.WithKeyScope(b.t.Context(), scope)
 }
 
 func (b *billing) requireCharge(ctx context.Context, key string, wantNumber int) {
@@ -364,7 +365,7 @@ func TestOriginDecidesIfCallsCannotBeCompared(t *testing.T) {
 				b.requireCharge(retry, "before", 1)
 				b.requireRefused(retry, "before", `{"Cents":6}`) // the second call of a loop with one key
 				b.requireUndecided(b.attemptOf("another job"), "before")
-				b.requireRefused(contract.InBackground(t.Context()), "before", `{}`)
+				b.requireRefused(callctx.InBackground(t.Context()), "before", `{}`)
 				b.requireCharge(b.attemptOf("step of 0.5"), "step of 0.5", 2)
 				b.requireUndecided(b.attemptOf("job"), "job of 0.5")
 				b.requireUndecided(t.Context(), "no job")
@@ -399,7 +400,7 @@ func TestOriginExcusesNoKnownDifference(t *testing.T) {
 		b.called = 0
 		deployBilling[billV2](b, firstNames)
 		b.requireRefused(b.attemptOf("job"), "before", `{"Cents":6}`)
-		b.requireRefused(contract.InBackground(t.Context()), "before", `{}`) // an anonymous client
+		b.requireRefused(callctx.InBackground(t.Context()), "before", `{}`) // an anonymous client
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -60,7 +61,7 @@ func TestSharedCommitsTakesEffect(t *testing.T) {
 			if _, err := db.ExecContext(ctx, `CREATE TEMP TABLE staging (n int)`); (err != nil) != (part != nil) {
 				t.Errorf("a temporary table with the part %v: %v", part, err)
 			}
-			return storage.AfterCommit(ctx, func() { transactions <- contract.TransactionOf(ctx) })
+			return storage.AfterCommit(ctx, func() { transactions <- callctx.TransactionOf(ctx) })
 		}
 		node := start(storeModule(), modules.New(contract.Contract{Module: "stock", Major: 1}, modules.Database(nil), part, modules.On(wasBought, handle)))
 		t.Cleanup(node.stop)

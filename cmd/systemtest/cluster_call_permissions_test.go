@@ -18,6 +18,7 @@ import (
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/terminal/exit"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/peers/trust"
 	"holon/transport/runtime/peers/wire"
@@ -91,7 +92,7 @@ func callInProcess(t *testing.T, c contract.Caller) (refused map[string]bool) {
 	require.NoError(t, err)
 	link, left := d.For(c), cancelledContext(t)
 	refused = make(map[string]bool)
-	note := func(journal *contract.Journal) {
+	note := func(journal *callctx.Journal) {
 		calls, _ := journal.Calls()
 		require.Len(t, calls, 1)
 		refused[calls[0].Method] = calls[0].Code == "caller_not_allowed"
@@ -102,7 +103,7 @@ func callInProcess(t *testing.T, c contract.Caller) (refused map[string]bool) {
 		}
 		client := reflect.ValueOf(m.Client).Call([]reflect.Value{reflect.ValueOf(link)})[0].Elem()
 		for i := range client.NumMethod() {
-			ctx, journal := contract.WithJournal(left, time.Now())
+			ctx, journal := callctx.WithJournal(left, time.Now())
 			args := []reflect.Value{reflect.ValueOf(ctx)}
 			for in := 1; in < client.Method(i).Type().NumIn(); in++ {
 				args = append(args, reflect.Zero(client.Method(i).Type().In(in)))
@@ -120,7 +121,7 @@ func callInProcess(t *testing.T, c contract.Caller) (refused map[string]bool) {
 		func(ctx context.Context) { _, _ = others.Drain(ctx, "", admin.DrainRequest{}) },
 		func(ctx context.Context) { _, _ = others.Undrain(ctx, "", admin.UndrainRequest{}) },
 	} {
-		ctx, journal := contract.WithJournal(left, time.Now())
+		ctx, journal := callctx.WithJournal(left, time.Now())
 		ask(ctx)
 		note(journal)
 	}

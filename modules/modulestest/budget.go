@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // Budget limits the calls between modules that one HTTP request may cause. Use it with [Node.DoWithin], for example to catch a call in
@@ -38,7 +38,7 @@ type Budget struct {
 // Check the response too, because a rejected request may make no calls and so fits any budget.
 func (n *Node) DoWithin(t *testing.T, b Budget, r Request) Reply {
 	t.Helper()
-	ctx, journal := contract.WithJournal(t.Context(), time.Now())
+	ctx, journal := callctx.WithJournal(t.Context(), time.Now())
 	journal.Measure()
 	reply := n.do(ctx, t, r)
 	tree := journal.End()
@@ -49,7 +49,7 @@ func (n *Node) DoWithin(t *testing.T, b Budget, r Request) Reply {
 }
 
 // exceededLimits returns a description of each limit that the calls in tree exceed.
-func (b Budget) exceededLimits(tree contract.Tree) (limits []string) {
+func (b Budget) exceededLimits(tree callctx.Tree) (limits []string) {
 	if calls := tree.Count(); calls > b.Calls {
 		limits = append(limits, fmt.Sprintf("Calls is %d, but the request made %d", b.Calls, calls))
 	}
@@ -63,7 +63,7 @@ func (b Budget) exceededLimits(tree contract.Tree) (limits []string) {
 }
 
 // forbiddenModules returns the sorted names of the modules that were called anywhere in tree and are not in b.Modules.
-func (b Budget) forbiddenModules(tree contract.Tree) (others []string) {
+func (b Budget) forbiddenModules(tree callctx.Tree) (others []string) {
 	for _, c := range tree.Calls {
 		if !slices.Contains(b.Modules, c.Module()) {
 			others = append(others, c.Module())
@@ -76,7 +76,7 @@ func (b Budget) forbiddenModules(tree contract.Tree) (others []string) {
 
 // formatCallTree prints one line per call, with the nested calls indented below it. Equal calls share a line with a count, so that a
 // loop takes only one line.
-func formatCallTree(tree contract.Tree, indent string) string {
+func formatCallTree(tree callctx.Tree, indent string) string {
 	type entry struct{ call, inside string }
 	var entries []entry
 	counts, omitted := make(map[entry]int), tree.More

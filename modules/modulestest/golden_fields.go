@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/encoding/plain"
 	"holon/transport/runtime/encoding/shape"
 )
 
@@ -46,9 +46,9 @@ func (r *rendering) addType(at fieldPlace, t reflect.Type) {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
 		r.addLeaf(at, "time")
-	case contract.EncodesAsText(t):
+	case plain.EncodesAsText(t):
 		r.addLeaf(at, "text")
-	case contract.IsProtobuf(t):
+	case plain.IsProtobuf(t):
 		r.addProtobuf(at, reflect.New(t).Interface().(protoreflect.ProtoMessage).ProtoReflect().Descriptor(), nil)
 	case t.Kind() == reflect.Struct:
 		r.addFields(at, shape.JSON.StructFields(t))

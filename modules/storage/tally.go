@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"holon/modules/runtime/db/write"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // Tally accumulates changes in memory during a write function, and flushes them once when the function returns, before the commit. For
@@ -33,7 +33,7 @@ func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 	if r == nil {
 		return none, fmt.Errorf("use a tally: %w", write.ErrNoTransaction)
 	}
-	contextValues := contract.EncodedValuesOf(ctx)
+	contextValues := callctx.EncodedValuesOf(ctx)
 	key := contextValues
 	if name := r.Gate.Tenant; name != "" {
 		var err error
@@ -46,7 +46,7 @@ func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 	}
 	value := t.begin()
 	r.AddTally(t, key, value, func(ctx context.Context) error {
-		return t.write(contract.WithEncodedValues(ctx, contextValues), value)
+		return t.write(callctx.WithEncodedValues(ctx, contextValues), value)
 	})
 	return value, nil
 }

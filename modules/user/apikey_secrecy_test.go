@@ -18,7 +18,7 @@ import (
 	"holon/modules/modulestest"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -41,7 +41,7 @@ func TestAPIKeySecretNeverLeaks(t *testing.T) {
 				}
 			}
 			ada := register(t, n, "ada@example.com")
-			ctx, journal := contract.WithJournal(t.Context(), time.Now())
+			ctx, journal := callctx.WithJournal(t.Context(), time.Now())
 			s, o := public(n), operator(n)
 			r := user.CreateAPIKeyRequest{Email: "ada@example.com", Name: "ci", Scopes: []string{"*"}}
 			made, err := o.CreateAPIKey(ctx, r)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 var ada = contract.Principal{Subject: "u1", Roles: []string{"member", contract.RoleAdmin}}
@@ -14,7 +15,7 @@ var ada = contract.Principal{Subject: "u1", Roles: []string{"member", contract.R
 func TestPlainContextIsAnonymousAndOutsideATransaction(t *testing.T) {
 	t.Parallel()
 	require.Zero(t, contract.PrincipalOf(t.Context()))
-	require.False(t, contract.InTransaction(t.Context()))
+	require.False(t, callctx.InTransaction(t.Context()))
 }
 
 // TestNestingKeepsBoth adds a principal and a transaction to a context in both orders, with other contexts between and on top.
@@ -26,15 +27,15 @@ func TestNestingKeepsBoth(t *testing.T) {
 		return ctx
 	}
 	for name, ctx := range map[string]context.Context{
-		"principal first":   contract.WithinTransaction(contract.WithPrincipal(t.Context(), ada), t),
-		"transaction first": contract.WithPrincipal(contract.WithinTransaction(t.Context(), t), ada),
-		"others between":    contract.WithPrincipal(other(contract.WithinTransaction(t.Context(), t)), ada),
-		"others on top":     other(contract.WithinTransaction(other(contract.WithPrincipal(t.Context(), ada)), t)),
+		"principal first":   callctx.WithinTransaction(contract.WithPrincipal(t.Context(), ada), t),
+		"transaction first": contract.WithPrincipal(callctx.WithinTransaction(t.Context(), t), ada),
+		"others between":    contract.WithPrincipal(other(callctx.WithinTransaction(t.Context(), t)), ada),
+		"others on top":     other(callctx.WithinTransaction(other(contract.WithPrincipal(t.Context(), ada)), t)),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			require.Equal(t, ada, contract.PrincipalOf(ctx))
-			require.True(t, contract.InTransaction(ctx))
+			require.True(t, callctx.InTransaction(ctx))
 		})
 	}
 }
@@ -50,7 +51,7 @@ func TestTheLastPrincipalCounts(t *testing.T) {
 func TestScopeKeepsTheRestOfTheContext(t *testing.T) {
 	t.Parallel()
 	parent, cancel := context.WithCancel(context.WithValue(t.Context(), t, "mine"))
-	ctx := contract.WithinTransaction(contract.WithPrincipal(parent, ada), t)
+	ctx := callctx.WithinTransaction(contract.WithPrincipal(parent, ada), t)
 	require.Equal(t, "mine", ctx.Value(t))
 	require.NoError(t, ctx.Err())
 	cancel()

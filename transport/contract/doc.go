@@ -11,6 +11,5 @@
 //   - [Once] is an idempotency key.
 //   - A [List] turns a [PageRequest] and a query into a [Page]. [PageLimit], [EncodeCursor] and [DecodeCursor] are its parts.
 //
-// docs/modules.md shows how to write a contract, and docs/events.md how to use topics. A module does not need the other names, such as
-// [Journal] and [Tree], with which the kernel records the calls of a request.
+// docs/modules.md shows how to write a contract, and docs/events.md how to use topics.
 package contract

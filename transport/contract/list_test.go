@@ -121,6 +121,7 @@ func TestMistakesOfTheAuthorAreInternal(t *testing.T) {
 func TestKeyMayEmbedAStruct(t *testing.T) {
 	t.Parallel()
 	type flat struct{ ID string }
+	type Base struct{ ID string }
 	page, err := pageOf(flat{"a"}, flat{"b"})
 	require.NoError(t, err)
 	key, err := keyIn[struct{ Base }](page.NextCursor)

@@ -19,7 +19,7 @@ const (
 )
 
 // Method describes one method of a module, with the request type Req and the reply type Resp. Values of both types must survive being
-// sent to another process; [ValidatePlain] has the rules.
+// sent to another process; docs/reference/calls.md has the rules.
 type Method[Req, Resp any] struct {
 	// Name has the form "<module>.<verb>" in snake_case. It must be unique in the program.
 	Name string

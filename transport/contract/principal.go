@@ -1,10 +1,13 @@
 package contract
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"holon/transport/runtime/calls/callctx"
 )
 
 // RoleAdmin is the role of users who may read and change the data of other users.
@@ -28,6 +31,13 @@ type Principal struct {
 	signature *Signature
 	seal      *seal
 }
+
+// WithPrincipal returns a context in which work is done on behalf of the user p. Modules on other nodes accept p only if it is the
+// unchanged result of [PrincipalOf] for an incoming request, because they require a gateway's signature. So does --strict.
+func WithPrincipal(ctx context.Context, p Principal) context.Context { return callctx.WithUser(ctx, p) }
+
+// PrincipalOf returns the user on whose behalf the context's request is made. For an anonymous request it returns the zero Principal.
+func PrincipalOf(ctx context.Context) Principal { return callctx.UserOf[Principal](ctx) }
 
 // seal holds the fields of a principal as Sealed has found them.
 type seal struct {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Topic describes a kind of event that a module publishes. The event type E must survive encoding without loss; [ValidatePlain] has
+// Topic describes a kind of event that a module publishes. The event type E must survive encoding without loss; docs/reference/calls.md has
 // the rules.
 //
 // A subscriber may run another release, and may get events again that are days old. So add fields freely, but to rename or retype one, give E

@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"reflect"
 	"strings"
+
+	"holon/transport/runtime/calls/callctx"
 )
 
 // maxContextValueBytes limits the encoding of all values of a context, because every call and event carries it.
@@ -33,14 +35,14 @@ type ContextValue[T any] struct {
 // With returns a context that has the value. It fails if JSON would change the value, or if the context's values would exceed 1 KiB.
 func (v ContextValue[T]) With(ctx context.Context, value T) (context.Context, error) {
 	data, encodeErr := json.Marshal(value)
-	all, _ := url.ParseQuery(EncodedValuesOf(ctx)) // only With and All write it
+	all, _ := url.ParseQuery(callctx.EncodedValuesOf(ctx)) // only With and All write it
 	all.Set(v.Name, string(data))
 	if v.MayDiffer {
 		all.Add(v.Name, "maydiffer")
 	}
-	withValue := WithEncodedValues(ctx, all.Encode())
+	withValue := callctx.WithEncodedValues(ctx, all.Encode())
 	arrived, err := v.Of(withValue)
-	switch size := len(EncodedValuesOf(withValue)); {
+	switch size := len(callctx.EncodedValuesOf(withValue)); {
 	case v.Name == "":
 		return ctx, fmt.Errorf("a %T needs a Name", v)
 	case err != nil:
@@ -56,14 +58,14 @@ func (v ContextValue[T]) With(ctx context.Context, value T) (context.Context, er
 // All returns a context for work of all tenants. v must be the value of modules.Tenant. Statements with that context see every tenant's rows,
 // and its keys belong to no tenant. Like a value, that also holds in the calls and events of the work, until [ContextValue.With] names a tenant.
 func (v ContextValue[T]) All(ctx context.Context) context.Context {
-	all, _ := url.ParseQuery(EncodedValuesOf(ctx)) // only With and All write it
+	all, _ := url.ParseQuery(callctx.EncodedValuesOf(ctx)) // only With and All write it
 	all.Set(v.Name, allTenants)
-	return WithEncodedValues(ctx, all.Encode())
+	return callctx.WithEncodedValues(ctx, all.Encode())
 }
 
 // Of returns the value in ctx. It returns the zero T and an error if ctx has none, or has one of another type.
 func (v ContextValue[T]) Of(ctx context.Context) (value T, err error) {
-	all, _ := url.ParseQuery(EncodedValuesOf(ctx)) // only With and All write it
+	all, _ := url.ParseQuery(callctx.EncodedValuesOf(ctx)) // only With and All write it
 	if !all.Has(v.Name) {
 		return value, fmt.Errorf("the context has no value %s: set it with ContextValue.With where the work begins", v.Name)
 	}
@@ -97,17 +99,3 @@ type ContextValueInfo struct {
 
 // AnyContextValue is a [ContextValue] of any type.
 type AnyContextValue interface{ Info() ContextValueInfo }
-
-// EncodedValuesOf returns all values of [ContextValue] in ctx, as a URL query of JSON texts. A name has a second entry if its value
-// has MayDiffer. Only holon itself calls it.
-func EncodedValuesOf(ctx context.Context) string { return requestValuesOf(ctx).declared }
-
-// WithEncodedValues returns a context whose values are exactly those in a result of [EncodedValuesOf]. Only holon itself calls it.
-func WithEncodedValues(ctx context.Context, encoded string) context.Context {
-	if EncodedValuesOf(ctx) == encoded {
-		return ctx
-	}
-	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
-	s.declared = encoded
-	return s
-}

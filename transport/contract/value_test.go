@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 func TestContextValues(t *testing.T) {
@@ -21,7 +22,7 @@ func TestContextValues(t *testing.T) {
 	require.NoError(t, err)
 	second, err = tenant.With(contract.WithPrincipal(second, contract.Principal{}), shop{2})
 	require.NoError(t, err)
-	require.Equal(t, "locale=%22de%22&locale=maydiffer&tenant=%7B%22ID%22%3A2%7D", contract.EncodedValuesOf(second), "events store this format")
+	require.Equal(t, "locale=%22de%22&locale=maydiffer&tenant=%7B%22ID%22%3A2%7D", callctx.EncodedValuesOf(second), "events store this format")
 	got, err := tenant.Of(first)
 	require.NoError(t, err)
 	require.Equal(t, shop{1}, got)
@@ -35,7 +36,7 @@ func TestContextValues(t *testing.T) {
 func TestContextValuesThatCannotTravelAreRefused(t *testing.T) {
 	t.Parallel()
 	errorOf := func(ctx context.Context, err error) error {
-		require.Empty(t, contract.EncodedValuesOf(ctx))
+		require.Empty(t, callctx.EncodedValuesOf(ctx))
 		return err
 	}
 	text := contract.ContextValue[string]{Name: "v"}

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/encoding/payload"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/wake"
@@ -51,7 +51,7 @@ type feedParty struct {
 }
 
 func feedPartyOf(ctx context.Context) feedParty {
-	return feedParty{contract.EncodedValuesOf(ctx), tenancy.NameOf(ctx), tenancy.IsShared(ctx)}
+	return feedParty{callctx.EncodedValuesOf(ctx), tenancy.NameOf(ctx), tenancy.IsShared(ctx)}
 }
 
 // maySee reports whether a client gets an event. It is enough that one of the two knows which value is the tenant.

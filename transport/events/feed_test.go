@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -89,7 +89,7 @@ func (p contextPipe) Context() context.Context { return p.ctx }
 func TestFeedKeepsTenantsApart(t *testing.T) {
 	t.Parallel()
 	const name tenancy.Name = "tenant"
-	with := contract.WithEncodedValues
+	with := callctx.WithEncodedValues
 	for _, markedSide := range []string{"sender", "client"} {
 		for clientValues, want := range map[string]string{"tenant=1": "1 0", "plan=1&tenant=2": "2 0", "tenant=%2A": "1 2 0 3 4", "": "0"} {
 			synctest.Test(t, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/consumer"
 	"holon/transport/runtime/delivery/jobs"
@@ -37,7 +38,7 @@ type Attempt struct {
 // AttemptOf returns the current attempt of the job or handler that ctx belongs to. For any other context, such as that of a method which
 // the job calls, it returns the zero Attempt.
 func AttemptOf(ctx context.Context) Attempt {
-	if contract.CauseOf(ctx) == "" {
+	if callctx.CauseOf(ctx) == "" {
 		return Attempt{}
 	}
 	return Attempt(jobs.AttemptOf(ctx))

@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -75,7 +75,7 @@ func (c Client) CallMethod(ctx context.Context, method string, request []byte) (
 			With(status.DetailHint, "send the data in several calls")
 	}
 	var out CallReply
-	err := c.Post(ctx, "/call", CallRequest{Method: method, Request: request, Values: contract.EncodedValuesOf(ctx)}, &out)
+	err := c.Post(ctx, "/call", CallRequest{Method: method, Request: request, Values: callctx.EncodedValuesOf(ctx)}, &out)
 	failure, explained := errors.AsType[*exit.Error](err)
 	switch {
 	case err != nil && ctx.Err() != nil:

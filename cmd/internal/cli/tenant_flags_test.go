@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 func TestTenantFlagHasTheTypeOfTheValue(t *testing.T) {
@@ -25,10 +26,10 @@ func requireTenantFlag[T any](t *testing.T, id string, value T, invalid ...strin
 	require.NoError(t, err)
 	got, err := (&tenantFlags{value: org.Info(), id: &id}).apply(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, contract.EncodedValuesOf(want), contract.EncodedValuesOf(got))
+	require.Equal(t, callctx.EncodedValuesOf(want), callctx.EncodedValuesOf(got))
 	got, err = (&tenantFlags{value: org.Info(), isAll: true}).apply(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, contract.EncodedValuesOf(org.All(t.Context())), contract.EncodedValuesOf(got))
+	require.Equal(t, callctx.EncodedValuesOf(org.All(t.Context())), callctx.EncodedValuesOf(got))
 	for _, id := range invalid {
 		_, err := (&tenantFlags{value: org.Info(), id: &id}).apply(t.Context())
 		require.ErrorContains(t, err, "--tenant takes the ID of a tenant", id)

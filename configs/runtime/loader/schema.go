@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"holon/configs/runtime/settingtext"
-	"holon/transport/contract"
+	"holon/transport/runtime/formats"
 )
 
 // Section passes the settings of one module to [Load].
@@ -69,7 +69,7 @@ func newSchema(core *Config, sections []Section) (*schema, error) {
 		switch {
 		case slices.Contains(sch.children[""], section.Key):
 			return nil, fmt.Errorf("configs: section %q: the name is taken", section.Key)
-		case !contract.IsModuleName(section.Key) && !settingNamePattern.MatchString(section.Key):
+		case !formats.IsModuleName(section.Key) && !settingNamePattern.MatchString(section.Key):
 			return nil, fmt.Errorf("configs: section %q: a name is lower-case letters, digits, dashes and underscores", section.Key)
 		}
 		sch.children[""] = append(sch.children[""], section.Key)

@@ -12,8 +12,8 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/outlets"
 	"holon/modules/runtime/work/scheduler"
-	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/encoding/shape"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -166,7 +166,7 @@ func (run *moduleRun) startRunner(ctx context.Context, r Runner) error {
 	waitCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(run.stopTimeout(), cancel) })()
-	err := wiring.RunHook(waitCtx, func(context.Context) error { return r.Start(contract.InBackground(ctx)) })
+	err := wiring.RunHook(waitCtx, func(context.Context) error { return r.Start(callctx.InBackground(ctx)) })
 	if err != nil && waitCtx.Err() != nil {
 		return fmt.Errorf("its Runner has not returned from Start, %s after the start was cancelled", run.stopTimeout())
 	}

@@ -11,6 +11,7 @@ import (
 	"holon/modules/broker"
 	"holon/modules/internal/unchecked"
 	"holon/transport/contract"
+	"holon/transport/runtime/formats"
 )
 
 // validateModules rejects declarations that are invalid or that contradict each other.
@@ -34,7 +35,7 @@ func validateModules(all []Module) error {
 			return fmt.Errorf("module %q has a nil in a list of methods, topics or grants: leave it out", m.Name)
 		case m.Routes != nil && m.Client == nil && hasExternalCallers(m.Contract):
 			return fmt.Errorf("module %q has Routes but no client through which they call its methods: add modules.Serve", m.Name)
-		case !contract.IsModuleName(m.Name):
+		case !formats.IsModuleName(m.Name):
 			return fmt.Errorf("invalid module name %q: use up to 40 lower-case letters, digits, dashes and underscores, and begin with a letter", m.Name)
 		}
 		seen[m.Name] = true
@@ -228,7 +229,7 @@ func validateOutlets(p Placement) error {
 	for i, s := range p.OutletSubscribers() {
 		o := p.Outlets[i]
 		switch {
-		case !contract.IsModuleName(o.Name):
+		case !formats.IsModuleName(o.Name):
 			errs = append(errs, fmt.Errorf("invalid outlet name %q: use up to 40 lower-case letters, digits, dashes and underscores, and begin with a letter", o.Name))
 		case seen[o.Name]:
 			errs = append(errs, fmt.Errorf("two outlets are named %q", o.Name))

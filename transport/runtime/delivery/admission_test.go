@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
@@ -42,7 +42,7 @@ func TestBacklogIsFull(t *testing.T) {
 		require.Empty(t, refusal.Details[status.DetailHint], "the client must not get an operator's command")
 
 		// A handler may still publish, because that is how a backlog shrinks.
-		require.NoError(t, h.publish(contract.WithCause(t.Context(), "some-event"), sold, sale{Key: "d", Version: 1}))
+		require.NoError(t, h.publish(callctx.WithCause(t.Context(), "some-event"), sold, sale{Key: "d", Version: 1}))
 
 		h.startConsumer(t)
 		advance(time.Minute)
@@ -146,7 +146,7 @@ func TestDiskIsFull(t *testing.T) {
 		require.Contains(t, refusal.Details[status.DetailHint], "or set data.min_free lower")
 		_ = h.requireRefusal(t)
 		require.Equal(t, 2, disk.checks)
-		require.NoError(t, h.publish(contract.WithCause(t.Context(), "some-event"), sold, sale{Key: "b", Version: 1}), "a handler's")
+		require.NoError(t, h.publish(callctx.WithCause(t.Context(), "some-event"), sold, sale{Key: "b", Version: 1}), "a handler's")
 
 		disk.set(125<<20-1, nil)
 		advance(time.Second)

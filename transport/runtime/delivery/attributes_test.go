@@ -9,6 +9,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
 )
@@ -17,10 +18,10 @@ func TestAttributesReachOnlyTheHandler(t *testing.T) {
 	t.Parallel()
 	var got, afterCall map[string]string
 	watcher := delivery.Watch(sold, func(ctx context.Context, _ sale) {
-		got, afterCall = events.AttributesOf(ctx), events.AttributesOf(contract.WithCause(ctx, ""))
+		got, afterCall = events.AttributesOf(ctx), events.AttributesOf(callctx.WithCause(ctx, ""))
 	})
 	handle := func(cause string) {
-		require.NoError(t, watcher.Call(contract.WithCause(t.Context(), "an-event"), &model.Event{Cause: cause, Data: []byte("{}")}))
+		require.NoError(t, watcher.Call(callctx.WithCause(t.Context(), "an-event"), &model.Event{Cause: cause, Data: []byte("{}")}))
 	}
 
 	handle(`inlet bank: id "1"` + "\nid=1&subject=users%2F7") // as the event log stores it

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -57,7 +57,7 @@ func TestCauseOfARefusal(t *testing.T) {
 		out := errors.New("out of ink")
 		h.handle = func(context.Context, sale) error { return out }
 		h.run(t)
-		ctx, span := tracedContext(contract.WithCause(t.Context(), "an-event"))
+		ctx, span := tracedContext(callctx.WithCause(t.Context(), "an-event"))
 		require.NoError(t, h.publish(ctx, repaid, sale{Key: "a", Version: 5}))
 		advance(saveTime)
 

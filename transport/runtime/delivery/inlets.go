@@ -9,7 +9,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
@@ -121,7 +121,7 @@ func (o *Outbox) CleanUpArrivals(ctx context.Context, log ArrivalLog) {
 // attributesKey is the context key of a handledEvent.
 type attributesKey struct{}
 
-// handledEvent is the event from an external system that a handler is called for. contextCause is the contract.CauseOf of the handler's
+// handledEvent is the event from an external system that a handler is called for. contextCause is the callctx.CauseOf of the handler's
 // context. A call to another module resets that value.
 type handledEvent struct {
 	*model.Event
@@ -133,13 +133,13 @@ func withAttributes(ctx context.Context, e *model.Event) context.Context {
 	if model.EnvelopeOf(e).Attributes == "" {
 		return ctx
 	}
-	return context.WithValue(ctx, attributesKey{}, handledEvent{e, contract.CauseOf(ctx)})
+	return context.WithValue(ctx, attributesKey{}, handledEvent{e, callctx.CauseOf(ctx)})
 }
 
 // AttributesOf returns the attributes of the message that ctx handles, as events.AttributesOf describes.
 func AttributesOf(ctx context.Context) map[string]string {
 	e, ok := ctx.Value(attributesKey{}).(handledEvent)
-	if !ok || e.contextCause != contract.CauseOf(ctx) {
+	if !ok || e.contextCause != callctx.CauseOf(ctx) {
 		return nil
 	}
 	return e.Attributes()

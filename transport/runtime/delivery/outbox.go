@@ -16,10 +16,12 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/delivery/relay"
 	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/encoding/plain"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/tracedetail"
 	"holon/transport/runtime/wake"
@@ -189,7 +191,7 @@ func validateTopic(module string, info contract.TopicInfo) error {
 	case info.Schema < 1:
 		return fmt.Errorf("topic %q has schema %d, but schemas start at 1", info.Name, info.Schema)
 	}
-	return contract.ValidatePlain(info.Name+" event", info.Event)
+	return plain.Validate(info.Name+" event", info.Event)
 }
 
 // addSubscribers finds the subscribers that listen to this module. It adds each of them to the topics that it listens to, and to the
@@ -303,7 +305,7 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 
 // Cancel removes a timer in the transaction that ctx belongs to, and reports whether it was still waiting.
 func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string) (bool, error) {
-	if !contract.InTransaction(ctx) {
+	if !callctx.InTransaction(ctx) {
 		return false, fmt.Errorf("cancel %s: not inside a transaction: use the context that the write function was given", topic.Info().Name)
 	}
 	key, err := o.tenant.Key(ctx, topic.Info().Name, key)
@@ -330,12 +332,12 @@ func eventTime() time.Time { return time.Now().UTC().Truncate(time.Microsecond) 
 // validateAndEncode checks that the module may publish the event f now, and returns its JSON payload.
 func (o *Outbox) validateAndEncode(ctx context.Context, f contract.Fact) ([]byte, error) {
 	switch {
-	case !contract.InTransaction(ctx):
+	case !callctx.InTransaction(ctx):
 		return nil, fmt.Errorf("publish %s: not inside a transaction: use the context that the write function was given", f.Topic)
 	case o.topics[f.Topic] == nil:
 		return nil, fmt.Errorf("publish %q: module %s has no such topic", f.Topic, o.module)
 	}
-	if contract.CauseOf(ctx) == "" { // otherwise the caller is an event handler
+	if callctx.CauseOf(ctx) == "" { // otherwise the caller is an event handler
 		if err := o.checkCapacityAndCountRefusal(); err != nil {
 			return nil, err
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
 )
@@ -21,13 +21,13 @@ func TestPrepare(t *testing.T) {
 		var prepared, handled atomic.Int64
 		prepare := func(ctx context.Context, s sale) error {
 			prepared.Add(1)
-			require.False(t, contract.InTransaction(ctx))
-			require.NotEmpty(t, contract.CauseOf(ctx))
+			require.False(t, callctx.InTransaction(ctx))
+			require.NotEmpty(t, callctx.CauseOf(ctx))
 			require.Equal(t, sale{Key: "a", Version: 1}, s)
 			return h.till.Update(ctx, func(context.Context) error { return nil })
 		}
 		handle := func(ctx context.Context, s sale) error {
-			require.True(t, contract.InTransaction(ctx))
+			require.True(t, callctx.InTransaction(ctx))
 			require.Equal(t, handled.Add(1), prepared.Load())
 			if err := h.post(ctx, s); err != nil {
 				return err

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"unicode"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 )
 
@@ -51,10 +51,10 @@ func (n Name) Of(ctx context.Context) Tenant {
 	if n == "" {
 		return Tenant{}
 	}
-	return n.In(contract.EncodedValuesOf(ctx))
+	return n.In(callctx.EncodedValuesOf(ctx))
 }
 
-// In is like Of, for a result of contract.EncodedValuesOf.
+// In is like Of, for a result of callctx.EncodedValuesOf.
 func (n Name) In(values string) Tenant {
 	for entry := range strings.SplitSeq(values, "&") {
 		if name, escaped, _ := strings.Cut(entry, "="); name == string(n) && n != "" {
@@ -96,10 +96,10 @@ func (n Name) All() Tenant { return Tenant{IsAll: n != "", name: n} }
 
 // With returns a context whose work is for t, and which keeps its other values. It returns ctx if t is missing.
 func (t Tenant) With(ctx context.Context) context.Context {
-	return contract.WithEncodedValues(ctx, t.AddTo(contract.EncodedValuesOf(ctx)))
+	return callctx.WithEncodedValues(ctx, t.AddTo(callctx.EncodedValuesOf(ctx)))
 }
 
-// AddTo is like With, for a result of contract.EncodedValuesOf.
+// AddTo is like With, for a result of callctx.EncodedValuesOf.
 func (t Tenant) AddTo(values string) string {
 	if t.IsMissing() || t.name.In(values) == t {
 		return values

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
 )
@@ -25,7 +26,7 @@ func TestKeyFormat(t *testing.T) {
 	var examples []struct{ Values, Key, Stored, ID string }
 	require.NoError(t, json.Unmarshal(text, &examples))
 	for _, e := range examples {
-		stored, err := name.Key(contract.WithEncodedValues(t.Context(), e.Values), "an event", e.Key)
+		stored, err := name.Key(callctx.WithEncodedValues(t.Context(), e.Values), "an event", e.Key)
 		require.NoError(t, err)
 		require.Equal(t, e.Stored, stored)
 		key, tenant := tenancy.Split(e.Stored)

@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/httpapi"
 )
 
@@ -142,7 +142,7 @@ func describeSlowestPart(r httpapi.Request) string {
 	if len(r.Calls) == 0 {
 		return terminal.Dash
 	}
-	call := slices.MaxFunc(r.Calls, func(a, b contract.Call) int { return cmp.Compare(a.Took, b.Took) })
+	call := slices.MaxFunc(r.Calls, func(a, b callctx.Call) int { return cmp.Compare(a.Took, b.Took) })
 	return call.Method + " " + cmdutil.FormatShortDuration(call.Took)
 }
 

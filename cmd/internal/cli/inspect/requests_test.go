@@ -10,7 +10,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/timeline"
 	"holon/cmd/internal/program"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/httpapi"
 )
 
@@ -18,7 +18,7 @@ import (
 func TestSlowClientsAreNamed(t *testing.T) {
 	t.Parallel()
 	r := httpapi.Request{Method: "GET", Route: "shop", Path: "/shop/file", Status: 200, Took: 19 * time.Second, Waited: time.Second, Read: 17 * time.Second,
-		Calls: []contract.Call{{Method: "user.exists", Took: time.Second}}}
+		Calls: []callctx.Call{{Method: "user.exists", Took: time.Second}}}
 	var out strings.Builder
 	require.NoError(t, writeRequests(&out, []httpapi.Request{r}))
 	require.Contains(t, out.String(), "19s   the client 18s")
@@ -36,7 +36,7 @@ func TestWriteTraceOfARecord(t *testing.T) {
 	record := httpapi.Request{
 		Time: time.Date(2026, 11, 23, 5, 6, 7, 0, time.UTC), Kind: httpapi.Failed, Method: "POST", Route: "/orders", Path: "/orders",
 		Status: 504, Code: "deadline_exceeded", Why: "the work was not done", Took: 10 * time.Second, TraceID: "4bf9", RequestID: "01a2", Subject: "ada",
-		Calls: []contract.Call{
+		Calls: []callctx.Call{
 			{Method: "user.exists", Place: "local", Start: time.Millisecond, Took: 2500 * time.Millisecond, Code: "ok"},
 			{Method: "order.place", Place: "local", Start: 2501 * time.Millisecond, Took: 7499 * time.Millisecond, Code: "deadline_exceeded"},
 		}, MoreCalls: 1,

@@ -22,6 +22,7 @@ import (
 	"holon/modules/order"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/httpapi"
 )
 
@@ -173,7 +174,7 @@ func TestFailureAnalyzer(t *testing.T) {
 		q := httpapi.Request{Time: began.Add(time.Duration(second) * time.Second), Took: time.Second, Method: "POST", Route: "/orders", Status: status, Code: code}
 		for _, call := range calls {
 			fields := strings.Fields(call)
-			q.Calls = append(q.Calls, contract.Call{Caller: contract.Caller(fields[0]), Method: fields[1], Code: fields[2]})
+			q.Calls = append(q.Calls, callctx.Call{Caller: fields[0], Method: fields[1], Code: fields[2]})
 		}
 		return newFailedRequest(q)
 	}

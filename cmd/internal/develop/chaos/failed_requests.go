@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/httpapi"
 )
 
@@ -34,7 +35,7 @@ type failedRequest struct {
 	FailedRequestGroup
 	began, ended                       time.Time
 	reason                             string
-	failedCalls, otherUnreachableCalls []contract.Call
+	failedCalls, otherUnreachableCalls []callctx.Call
 }
 
 // poll fetches the requests that have failed since the previous poll.
@@ -60,13 +61,13 @@ func newFailedRequest(q httpapi.Request) failedRequest {
 	// search continues in the called module. Canceled calls are skipped. The calls are sorted by their end time.
 	caller := contract.Gateway
 	for _, c := range slices.Backward(q.Calls) {
-		if c.Caller != caller || c.Code == "canceled" {
+		if c.Caller != string(caller) || c.Code == "canceled" {
 			continue
 		}
 		if c.Code == "ok" {
 			break
 		}
-		f.failedCalls, f.Call, f.Caller = slices.Insert(f.failedCalls, 0, c), c.Method, string(c.Caller)
+		f.failedCalls, f.Call, f.Caller = slices.Insert(f.failedCalls, 0, c), c.Method, c.Caller
 		caller = contract.Caller(moduleOfMethod(c.Method))
 	}
 	for _, c := range q.Calls {
@@ -155,33 +156,33 @@ func (f failedRequest) causeText() string {
 
 // findFailedOptionalCall checks whether a request failed only because an optional module was unreachable during the injected fault. If
 // so, it returns the call to that module, and the reason why the module is optional. Otherwise reason is empty.
-func (a failureAnalyzer) findFailedOptionalCall(f failedRequest, activeFault string) (_ contract.Call, reason string) {
+func (a failureAnalyzer) findFailedOptionalCall(f failedRequest, activeFault string) (_ callctx.Call, reason string) {
 	at := slices.IndexFunc(a.meter.Routes, func(r admin.RouteCallSummary) bool { return r.Route == f.Route })
 	if at < 0 || f.Status < http.StatusInternalServerError || len(f.failedCalls) == 0 || !slices.Contains(unreachableCodes, f.failedCalls[0].Code) {
-		return contract.Call{}, ""
+		return callctx.Call{}, ""
 	}
 	// Two cases are not defects. If the called module's node had no fault, the call may just have timed out. If a required module was
 	// unreachable too, the request had to fail anyway.
 	owner := a.meter.Routes[at].Module
 	if kind, target, _ := strings.Cut(activeFault, ":"); !a.placement.faultMatchesTarget(fault{kind, target}, moduleOfMethod(f.failedCalls[0].Method)) ||
-		slices.ContainsFunc(f.otherUnreachableCalls, func(c contract.Call) bool { return a.reasonCallIsOptional(c, owner) == "" }) {
-		return contract.Call{}, ""
+		slices.ContainsFunc(f.otherUnreachableCalls, func(c callctx.Call) bool { return a.reasonCallIsOptional(c, owner) == "" }) {
+		return callctx.Call{}, ""
 	}
 	for _, c := range f.failedCalls {
 		if reason := a.reasonCallIsOptional(c, owner); reason != "" {
 			return c, reason
 		}
 	}
-	return contract.Call{}, ""
+	return callctx.Call{}, ""
 }
 
 // reasonCallIsOptional returns the reason why an HTTP route should still succeed when the call c fails. The argument routeModule is the
 // module that serves the route. The result is "" if the route is allowed to fail with the call.
-func (a failureAnalyzer) reasonCallIsOptional(c contract.Call, routeModule string) string {
-	caller, called := string(c.Caller), moduleOfMethod(c.Method)
+func (a failureAnalyzer) reasonCallIsOptional(c callctx.Call, routeModule string) string {
+	caller, called := c.Caller, moduleOfMethod(c.Method)
 	// A call from a module's HTTP handler is recorded with the gateway as its caller. Attribute it to the module that serves the
 	// route.
-	if c.Caller == contract.Gateway && !slices.Contains(a.moduleByName(caller).Needs, called) {
+	if caller == string(contract.Gateway) && !slices.Contains(a.moduleByName(caller).Needs, called) {
 		caller = routeModule
 	}
 	switch m := a.moduleByName(caller); {

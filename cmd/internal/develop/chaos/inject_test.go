@@ -23,6 +23,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 )
 
@@ -69,7 +70,7 @@ func (l *till) module() modules.Module {
 		modules.Serve(func(link rpc.Link) client { return client{rpc.Bind(link, sell), rpc.Bind(link, read)} }, func(db *storage.DB, outbox *events.Outbox) []rpc.Handler {
 			return []rpc.Handler{
 				rpc.Handle(read, func(ctx context.Context, none struct{}) (struct{}, error) {
-					contract.JournalOf(ctx).AddCall(time.Now(), contract.Call{Method: "stock.count"})
+					callctx.JournalOf(ctx).AddCall(time.Now(), callctx.Call{Method: "stock.count"})
 					err := l.recorder(read.Name)(ctx, sale{})
 					if l.wasRead.Swap(true) { // as a delete does, which is idempotent all the same
 						err = status.New(status.NotFound, "", "it is gone")
@@ -98,7 +99,7 @@ func chaosTest(t *testing.T, sales []sale, faults ...string) map[string][]sale {
 			require.NoError(t, err)
 			synctest.Wait() // an event that is not delayed has been handled
 		}
-		ctx, journal := contract.WithJournal(t.Context(), time.Now())
+		ctx, journal := callctx.WithJournal(t.Context(), time.Now())
 		journal.Measure()
 		_, err = c.read(ctx, struct{}{})
 		require.NoError(t, err)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/formats"
 )
 
 // optionPrefix begins a comment that sets generator options, such as //holon:idempotent.
@@ -75,7 +75,7 @@ func parseCallers(list string) ([]string, error) {
 		return callers, nil
 	}
 	for name := range strings.SplitSeq(list, ",") {
-		if !contract.IsModuleName(name) || name == "none" || slices.Contains(callers, name) {
+		if !formats.IsModuleName(name) || name == "none" || slices.Contains(callers, name) {
 			return nil, fmt.Errorf("bad caller %q: name each module once, with commas and no spaces, such as callers=gateway,order; "+
 				"or write callers=none", name)
 		}

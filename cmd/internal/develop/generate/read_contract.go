@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/formats"
 )
 
 // methodListName is the name of the generated variable that lists all methods of a contract.
@@ -99,7 +100,7 @@ func (r *contractReader) readModuleName() {
 			r.module = r.stringValue(field.Value)
 		}
 	}
-	if !contract.IsModuleName(r.module) {
+	if !formats.IsModuleName(r.module) {
 		r.addError(literal, "Contract has no valid module name: write it as a string or a constant of this package, such as Module: %q", r.name)
 	}
 }

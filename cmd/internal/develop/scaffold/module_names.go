@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"holon/modules/runtime/db/owntables/catalog"
-	"holon/transport/contract"
+	"holon/transport/runtime/formats"
 )
 
 // reservedNames cannot be the package name of a new module, because the module's code or holon already uses these names.
@@ -29,7 +29,7 @@ var reservedNamesWithContract = []string{"ctx", "err", "id", "migrations", "name
 func validateModuleName(root, name string, kind ModuleKind) error {
 	pkg := goPackageName(name)
 	switch {
-	case !contract.IsModuleName(name) || len(pkg) < 2: // a one-letter package could clash with a variable
+	case !formats.IsModuleName(name) || len(pkg) < 2: // a one-letter package could clash with a variable
 		return fmt.Errorf("%q cannot be the name of a new module: choose a noun in the singular, of 2 to 40 lower-case letters, digits, "+
 			"dashes and underscores, such as invoice or gift-card", name)
 	case slices.Contains(reservedNames, pkg) || kind != PlainModule && slices.Contains(reservedNamesWithContract, pkg) || token.IsKeyword(pkg):

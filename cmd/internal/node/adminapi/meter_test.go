@@ -13,31 +13,32 @@ import (
 	"holon/cmd/internal/program"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/httpapi"
 )
 
 // branch returns a local call whose start and end are given in milliseconds.
-func branch(caller contract.Caller, method string, from, to time.Duration, inside ...contract.Branch) contract.Branch {
+func branch(caller contract.Caller, method string, from, to time.Duration, inside ...callctx.Branch) callctx.Branch {
 	took := (to - from) * time.Millisecond
-	return contract.Branch{
-		Call:   contract.Call{Caller: caller, Method: method, Place: "local", Start: from * time.Millisecond, Took: took, Code: "ok"},
-		Served: took, Inside: contract.Tree{Calls: inside},
+	return callctx.Branch{
+		Call:   callctx.Call{Caller: string(caller), Method: method, Place: "local", Start: from * time.Millisecond, Took: took, Code: "ok"},
+		Served: took, Inside: callctx.Tree{Calls: inside},
 	}
 }
 
-func onGoroutine(id uint64, b contract.Branch) contract.Branch {
+func onGoroutine(id uint64, b callctx.Branch) callctx.Branch {
 	b.Goroutine = id
 	return b
 }
 
-func unavailable(b contract.Branch) contract.Branch {
+func unavailable(b callctx.Branch) callctx.Branch {
 	b.Code, b.Unavailable = "unavailable", true
 	return b
 }
 
 // sample returns a request of 100 ms that calls a.run, which makes the given calls.
-func sample(inside ...contract.Branch) httpapi.Sample {
-	return httpapi.Sample{Status: 200, Took: 100 * time.Millisecond, Tree: contract.Tree{Calls: []contract.Branch{branch("gateway", "a.run", 0, 99, inside...)}}}
+func sample(inside ...callctx.Branch) httpapi.Sample {
+	return httpapi.Sample{Status: 200, Took: 100 * time.Millisecond, Tree: callctx.Tree{Calls: []callctx.Branch{branch("gateway", "a.run", 0, 99, inside...)}}}
 }
 
 func routeSamples(path string, good ...httpapi.Sample) httpapi.RouteSamples {
@@ -74,7 +75,7 @@ func TestMeterForecast(t *testing.T) {
 
 func TestMeterNeeds(t *testing.T) {
 	t.Parallel()
-	retried := []contract.Branch{unavailable(branch("a", "b.get", 0, 1)), branch("a", "b.get", 2, 3)}
+	retried := []callctx.Branch{unavailable(branch("a", "b.get", 0, 1)), branch("a", "b.get", 2, 3)}
 	r := routeSamples("/",
 		sample(append(retried, unavailable(branch("a", "tips.get", 4, 5)))...),
 		sample(branch("a", "b.get", 0, 1), branch("a", "rare.get", 2, 3), branch("a", "tips.get", 4, 7, branch("tips", "stock.get", 1, 2))))
@@ -106,7 +107,7 @@ func TestMeterNeeds(t *testing.T) {
 
 func TestMeterLoopsAndCycles(t *testing.T) {
 	t.Parallel()
-	var row []contract.Branch
+	var row []callctx.Branch
 	for i := range time.Duration(5) {
 		row = append(row, branch("a", "b.get", i, i+1, branch("b", "c.get", 0, 1)))
 	}
@@ -119,7 +120,7 @@ func TestMeterLoopsAndCycles(t *testing.T) {
 	require.Equal(t, admin.CallsPerRequest{Median: 5, Max: 11}, m.Routes[1].Calls)
 	require.Empty(t, m.Cycles)
 
-	back := httpapi.Sample{Status: 200, Tree: contract.Tree{Calls: []contract.Branch{branch("gateway", "c.run", 0, 3, branch("c", "a.get", 1, 2))}}}
+	back := httpapi.Sample{Status: 200, Tree: callctx.Tree{Calls: []callctx.Branch{branch("gateway", "c.run", 0, 3, branch("c", "a.get", 1, 2))}}}
 	m = meter.AnalyzeRouteCalls(append(routes, routeSamples("/back", back)), meter.AssumedModuleLayout{}, false)
 	require.Len(t, m.Cycles, 1)
 	require.Equal(t, "a → b → c → a: a calls b.get in GET /four, and b calls c.get in GET /four, and c calls a.get in GET /back", m.Cycles[0].Text)
@@ -130,7 +131,7 @@ func TestMeterLoopsAndCycles(t *testing.T) {
 
 func TestMeterDoesNotCountOtherRepeatsAsLoops(t *testing.T) {
 	t.Parallel()
-	var retries, own, through []contract.Branch
+	var retries, own, through []callctx.Branch
 	for i := range time.Duration(5) {
 		retries = append(retries, unavailable(branch("a", "b.get", i, i+1)))
 		own = append(own, branch("a", "a.item", i, i+1))
@@ -145,7 +146,7 @@ func TestMeterDoesNotCountOtherRepeatsAsLoops(t *testing.T) {
 
 func TestMeterDropsOlderSamples(t *testing.T) {
 	t.Parallel()
-	large := sample(slices.Repeat([]contract.Branch{branch("a", "b.get", 0, 1)}, 100)...)
+	large := sample(slices.Repeat([]callctx.Branch{branch("a", "b.get", 0, 1)}, 100)...)
 	latest := large
 	latest.Status = 201
 	routes := []httpapi.RouteSamples{

@@ -17,6 +17,7 @@ import (
 	"holon/modules/runtime/work/scheduler"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -166,7 +167,7 @@ func (h *ModuleCallHandler) call(ctx context.Context, in admin.CallRequest) ([]b
 	for _, m := range h.Modules {
 		if slices.ContainsFunc(m.Contract.Infos(), func(i contract.Info) bool { return i.Name == in.Method }) {
 			h.registerMethods(m.Client)
-			return h.Link.CallEncoded(contract.WithEncodedValues(ctx, in.Values), in.Method, in.Request)
+			return h.Link.CallEncoded(callctx.WithEncodedValues(ctx, in.Values), in.Method, in.Request)
 		}
 	}
 	return nil, status.New(status.Unimplemented, "no_such_method", "the node's program has no method %.64q", in.Method).

@@ -23,7 +23,7 @@ type callGraphEdge struct {
 
 func (g callGraph) addRoute(route string, samples []httpapi.Sample) {
 	for _, b := range allCalls(samples...) {
-		from, to := string(b.Caller), b.Module()
+		from, to := b.Caller, b.Module()
 		if g[from] == nil {
 			g[from] = make(map[string]callGraphEdge)
 		}

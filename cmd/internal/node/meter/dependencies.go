@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"holon/cmd/internal/admin"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/httpapi"
 )
 
@@ -48,7 +48,7 @@ func findDependencies(samples, failed []httpapi.Sample) []admin.RouteDependency 
 // its error up. It returns nil if the request had no server error. It also returns nil if several methods were unavailable, because
 // the cause is then ambiguous.
 func callsCausingFailure(s httpapi.Sample) (chain []admin.MeterEdge) {
-	isUnavailable := func(b contract.Branch) bool { return b.Unavailable }
+	isUnavailable := func(b callctx.Branch) bool { return b.Unavailable }
 	innermost := make(map[admin.MeterEdge]bool)
 	for _, b := range allCalls(s) {
 		if isUnavailable(b) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // remoteCallOverhead is the cost of a remote call in addition to the round trip: encoding, system calls, and waking a goroutine on
@@ -19,11 +19,11 @@ type AssumedModuleLayout struct {
 }
 
 // isRemote reports whether a call would cross the network, given the assumed assignment of modules to nodes.
-func (p AssumedModuleLayout) isRemote(b contract.Branch) bool {
+func (p AssumedModuleLayout) isRemote(b callctx.Branch) bool {
 	node := func(module string) int {
 		return max(slices.IndexFunc(p.Nodes, func(modules []string) bool { return slices.Contains(modules, module) }), 0)
 	}
-	return node(string(b.Caller)) != node(b.Module())
+	return node(b.Caller) != node(b.Module())
 }
 
 // forecastExtraLatency forecasts how much longer a request would take with the assumed assignment of modules to nodes. The result is negative
@@ -31,9 +31,9 @@ func (p AssumedModuleLayout) isRemote(b contract.Branch) bool {
 //
 // The caller's own work between calls is assumed to take the same time. A call that waits for earlier calls is delayed as much as the
 // end of the last of them.
-func (p AssumedModuleLayout) forecastExtraLatency(t contract.Tree) time.Duration {
+func (p AssumedModuleLayout) forecastExtraLatency(t callctx.Tree) time.Duration {
 	ends := make([]time.Duration, len(t.Calls))
-	shift := func(upTo int, awaited func(contract.Branch) bool) time.Duration {
+	shift := func(upTo int, awaited func(callctx.Branch) bool) time.Duration {
 		var measuredEnd, forecastEnd time.Duration
 		for i, b := range t.Calls[:upTo] {
 			if awaited(b) {
@@ -53,5 +53,5 @@ func (p AssumedModuleLayout) forecastExtraLatency(t contract.Tree) time.Duration
 		}
 		ends[i] = b.Start + shift(i, b.WaitsFor) + b.Took + extra
 	}
-	return omittedExtra + shift(len(t.Calls), func(contract.Branch) bool { return true })
+	return omittedExtra + shift(len(t.Calls), func(callctx.Branch) bool { return true })
 }

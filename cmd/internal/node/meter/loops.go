@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"holon/cmd/internal/admin"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/httpapi"
 )
 
@@ -18,9 +18,9 @@ const minLoopCalls = 5
 // caller and method.
 func findRepeatedCalls(route string, samples []httpapi.Sample) (out []admin.RepeatedCall) {
 	longest := make(map[admin.MeterEdge]admin.RepeatedCall)
-	var search func(contract.Tree)
-	search = func(t contract.Tree) {
-		callsByEdge := make(map[admin.MeterEdge][]contract.Branch)
+	var search func(callctx.Tree)
+	search = func(t callctx.Tree) {
+		callsByEdge := make(map[admin.MeterEdge][]callctx.Branch)
 		for _, b := range callsToOtherModules(t) {
 			if !b.Unavailable { // retries are not a loop
 				callsByEdge[callerAndMethod(b)] = append(callsByEdge[callerAndMethod(b)], b)
@@ -59,9 +59,9 @@ func findRepeatedCalls(route string, samples []httpapi.Sample) (out []admin.Repe
 
 // callsToOtherModules returns the calls that a handler makes to other modules, without their nested calls. A module's call to itself
 // never leaves the node, so the calls nested in such a call count as the handler's own.
-func callsToOtherModules(t contract.Tree) (calls []contract.Branch) {
+func callsToOtherModules(t callctx.Tree) (calls []callctx.Branch) {
 	for _, b := range t.Calls {
-		if string(b.Caller) != b.Module() {
+		if b.Caller != b.Module() {
 			calls = append(calls, b)
 			continue
 		}

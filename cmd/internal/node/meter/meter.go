@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/httpapi"
 )
 
@@ -37,7 +37,7 @@ func AnalyzeRouteCalls(samples []httpapi.RouteSamples, p AssumedModuleLayout, wi
 
 // CalledModules returns the modules that are called in the samples, sorted by name.
 func CalledModules(samples []httpapi.RouteSamples) []string {
-	var calls []contract.Branch
+	var calls []callctx.Branch
 	for _, r := range samples {
 		calls = append(calls, allCalls(allSamples(r)...)...)
 	}
@@ -77,20 +77,20 @@ func summarizeRoute(r httpapi.RouteSamples, p AssumedModuleLayout) admin.RouteCa
 		latest = r.Failed
 	}
 	all := append(slices.Clip(latest), r.Largest)
-	count := func(measure func(contract.Tree) int) (n admin.CallsPerRequest) {
+	count := func(measure func(callctx.Tree) int) (n admin.CallsPerRequest) {
 		for _, s := range all {
 			n.Max = max(n.Max, measure(s.Tree))
 		}
 		n.Median = median(latest, func(s httpapi.Sample) int { return measure(s.Tree) })
 		return n
 	}
-	out.Calls, out.SequentialCalls = count(contract.Tree.Count), count(contract.Tree.Depth)
+	out.Calls, out.SequentialCalls = count(callctx.Tree.Count), count(callctx.Tree.Depth)
 	out.Took = median(latest, func(s httpapi.Sample) time.Duration { return s.Took })
 	out.Forecast = median(latest, func(s httpapi.Sample) time.Duration { return max(s.Took+p.forecastExtraLatency(s.Tree), 0) })
 
 	// Find the modules that did not report their nested calls. Ignore failed calls, because the called node may not have responded at
 	// all.
-	out.UnreportedModules = calleeModules(slices.DeleteFunc(allCalls(latest...), func(b contract.Branch) bool { return !b.Unseen || b.Code != "ok" }))
+	out.UnreportedModules = calleeModules(slices.DeleteFunc(allCalls(latest...), func(b callctx.Branch) bool { return !b.Unseen || b.Code != "ok" }))
 	if succeeded(r.Largest) {
 		latest = all
 	}
@@ -113,7 +113,7 @@ func median[T cmp.Ordered](samples []httpapi.Sample, measure func(httpapi.Sample
 }
 
 // allCalls returns the calls in the trees of the samples, at every depth. Each call is followed by those made inside it.
-func allCalls(samples ...httpapi.Sample) (calls []contract.Branch) {
+func allCalls(samples ...httpapi.Sample) (calls []callctx.Branch) {
 	for _, s := range samples {
 		calls = appendCalls(calls, s.Tree, nil)
 	}
@@ -121,7 +121,7 @@ func allCalls(samples ...httpapi.Sample) (calls []contract.Branch) {
 }
 
 // appendCalls appends the calls of a tree, depth first. It leaves out the calls in skip, and all calls inside them.
-func appendCalls(calls []contract.Branch, t contract.Tree, skip map[admin.MeterEdge]bool) []contract.Branch {
+func appendCalls(calls []callctx.Branch, t callctx.Tree, skip map[admin.MeterEdge]bool) []callctx.Branch {
 	for _, b := range t.Calls {
 		if !skip[callerAndMethod(b)] {
 			calls = appendCalls(append(calls, b), b.Inside, skip)
@@ -131,7 +131,7 @@ func appendCalls(calls []contract.Branch, t contract.Tree, skip map[admin.MeterE
 }
 
 // calleeModules returns the modules that the calls go to, sorted and without duplicates.
-func calleeModules(calls []contract.Branch) (modules []string) {
+func calleeModules(calls []callctx.Branch) (modules []string) {
 	for _, b := range calls {
 		modules = append(modules, b.Module())
 	}
@@ -139,8 +139,8 @@ func calleeModules(calls []contract.Branch) (modules []string) {
 	return slices.Compact(modules)
 }
 
-func callerAndMethod(b contract.Branch) admin.MeterEdge {
-	return admin.MeterEdge{Caller: string(b.Caller), Method: b.Method}
+func callerAndMethod(b callctx.Branch) admin.MeterEdge {
+	return admin.MeterEdge{Caller: b.Caller, Method: b.Method}
 }
 
 func compareEdges(a, b admin.MeterEdge) int {
@@ -150,7 +150,7 @@ func compareEdges(a, b admin.MeterEdge) int {
 // appendTreeRows appends a table row for each call in a call tree. offset is the time from the start of the request to the start of
 // the tree. Consecutive calls with the same method, call site and result share a row. Only the first of these calls has its nested
 // calls listed.
-func appendTreeRows(out []admin.CallTreeRow, t contract.Tree, level int, offset time.Duration, p AssumedModuleLayout) []admin.CallTreeRow {
+func appendTreeRows(out []admin.CallTreeRow, t callctx.Tree, level int, offset time.Duration, p AssumedModuleLayout) []admin.CallTreeRow {
 	row := 0
 	for i, b := range t.Calls {
 		previous := t.Calls[max(i-1, 0)]

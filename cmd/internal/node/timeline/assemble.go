@@ -55,7 +55,7 @@ func spansOfRecord(r httpapi.Request) []Span {
 	for _, c := range r.Calls {
 		step := admin.TimelineStep{Kind: admin.StepCall, Name: c.Method, Took: c.Took, Remote: c.Place == "remote"}
 		if c.Caller != "" {
-			step.Remark = "from " + string(c.Caller)
+			step.Remark = "from " + c.Caller
 		}
 		if c.Code != "ok" {
 			step.Failure = c.Code

@@ -12,6 +12,7 @@ import (
 
 	"holon/modules/user"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 )
 
@@ -182,7 +183,7 @@ type apiKeyVerification struct {
 	err  error
 	// calls holds the timing of the call to the user module. Several HTTP requests may wait for that one call, and each copies the
 	// timing into its own metrics.
-	calls contract.Tree
+	calls callctx.Tree
 }
 
 // recheckInBackground checks a cached API key again in the background before its entry expires, so that no request has to wait. It
@@ -261,7 +262,7 @@ func (a *APIKeys) runWorker(ctx context.Context, newKeys <-chan *apiKeyVerificat
 		case c = <-newKeys:
 		}
 		checkedAt := a.now()
-		measured, journal := contract.WithJournal(ctx, time.Now())
+		measured, journal := callctx.WithJournal(ctx, time.Now())
 		journal.Measure()
 		reply, err := callWithTimeoutAndRecover(measured, userCallTimeout, func(ctx context.Context) (user.CheckAPIKeyReply, error) {
 			return a.users.CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: c.id, Digest: c.digest[:]})
@@ -279,7 +280,7 @@ func (c *apiKeyVerification) addToRequestMetrics(ctx context.Context, began time
 	for _, call := range c.calls.Calls {
 		call.Took = min(call.Took, now.Sub(began)) // the request may have joined a call that was already running
 		call.Served, call.Goroutine = min(call.Served, call.Took), 0
-		contract.JournalOf(ctx).Add(now.Add(-call.Took), call)
+		callctx.JournalOf(ctx).Add(now.Add(-call.Took), call)
 	}
 }
 

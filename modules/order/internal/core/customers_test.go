@@ -13,6 +13,7 @@ import (
 	"holon/modules/storage/idempotency"
 	"holon/modules/user"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 )
 
@@ -77,7 +78,7 @@ func TestUnknownUserIsLookedUpOnce(t *testing.T) {
 	t.Parallel()
 	var inside []bool
 	p := &fakeUsers{reply: func(ctx context.Context) (bool, error) {
-		inside = append(inside, contract.InTransaction(ctx))
+		inside = append(inside, callctx.InTransaction(ctx))
 		return true, nil
 	}}
 	s, n := openStore(t), &factRecorder{}

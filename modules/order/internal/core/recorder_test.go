@@ -7,6 +7,7 @@ import (
 	"holon/modules/order"
 	"holon/modules/storage"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // factRecorder is a publisher that records the events of committed transactions.
@@ -31,7 +32,7 @@ func (n *factRecorder) Publish(ctx context.Context, f contract.Fact) error {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.facts = append(n.facts, f)
-		if tx := contract.TransactionOf(ctx); tx != n.lastTransaction {
+		if tx := callctx.TransactionOf(ctx); tx != n.lastTransaction {
 			n.lastTransaction, n.perTransaction = tx, append(n.perTransaction, 0)
 		}
 		n.perTransaction[len(n.perTransaction)-1]++

@@ -12,7 +12,7 @@ import (
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 func TestPartsWriteTogether(t *testing.T) {
@@ -63,7 +63,7 @@ func TestWithinWithoutATransaction(t *testing.T) {
 	require.ErrorContains(t, g.Tag(t.Context(), "a", "red"),
 		"join a write to the storage of order: not inside a transaction of this database")
 	require.ErrorContains(t, storage.AfterCommit(t.Context(), never), "wait for a commit: not inside a transaction")
-	foreign := contract.WithinTransaction(t.Context(), "somebody else's")
+	foreign := callctx.WithinTransaction(t.Context(), "somebody else's")
 	require.ErrorContains(t, g.Tag(foreign, "a", "red"), "not inside a transaction of this database")
 	require.ErrorContains(t, storage.AfterCommit(foreign, never), "not inside a transaction of this database")
 	require.NoError(t, other.Write(t.Context(), func(ctx context.Context, q *storagetest.Notes) error {

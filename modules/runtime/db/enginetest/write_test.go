@@ -14,6 +14,7 @@ import (
 	"holon/modules/runtime/db/write"
 	"holon/modules/storage"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 )
 
@@ -144,7 +145,7 @@ func TestContextOfAWriteFunction(t *testing.T) {
 		ctx := contract.WithPrincipal(t.Context(), contract.Principal{Subject: "ann"})
 		require.NoError(t, s.Write(ctx, func(ctx context.Context, _ *storagetest.Notes) error {
 			require.Nil(t, ctx.Done())
-			require.True(t, contract.InTransaction(ctx))
+			require.True(t, callctx.InTransaction(ctx))
 			require.Equal(t, "ann", contract.PrincipalOf(ctx).Subject)
 			return nil
 		}))

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -47,7 +47,7 @@ func NewCache[V any](db *DB, maxKeys int) *Cache[V] {
 // Get returns the cached value for key, or calls load to read it. Inside a transaction it always calls load. All callers share the
 // returned value, so they must not modify it.
 func (c *Cache[V]) Get(ctx context.Context, key string, load func(ctx context.Context, key string) (V, error)) (V, error) {
-	if c.endedTransactions == nil || contract.InTransaction(ctx) {
+	if c.endedTransactions == nil || callctx.InTransaction(ctx) {
 		return load(ctx, key)
 	}
 	owner := c.tenant.Of(ctx)

@@ -6,7 +6,7 @@ import (
 
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/write"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // WithCommit sends a statement together with the commit of the transaction that ctx belongs to, which saves a round trip. It works
@@ -16,7 +16,7 @@ func WithCommit(ctx context.Context, statement pgdriver.CommitStatement) error {
 	if r == nil || !r.Gate.OnPostgres {
 		return fmt.Errorf("write with a commit: %w", write.ErrNoTransaction)
 	}
-	statement.Values = contract.EncodedValuesOf(ctx)
+	statement.Values = callctx.EncodedValuesOf(ctx)
 	r.CommitStatements = append(r.CommitStatements, statement)
 	return nil
 }

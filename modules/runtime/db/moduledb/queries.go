@@ -6,7 +6,7 @@ import (
 
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/write"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // Queries is a set of prepared queries of type Q, bound to a database by [Bind].
@@ -80,7 +80,7 @@ func (q *Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q
 // Errors: fn's own, ErrInTransaction, Unavailable when the database is not open, StorageFull when the disk is too full even for a
 // read, and ErrCorrupt.
 func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q) error) error {
-	if contract.InTransaction(ctx) {
+	if callctx.InTransaction(ctx) {
 		return fmt.Errorf("read from the storage of %s: %w", q.db.module, write.ErrInTransaction)
 	}
 	if !q.db.gate.InFlight.Begin() {

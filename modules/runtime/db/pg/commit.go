@@ -11,7 +11,7 @@ import (
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/write"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/wake"
 )
 
@@ -147,7 +147,7 @@ func (c *committer) resolveUnconfirmedCommit(ctx context.Context, lockKey int64,
 	if proof < 0 {
 		return false, false
 	}
-	ctx = contract.WithEncodedValues(ctx, commitStatements[proof].Values)
+	ctx = callctx.WithEncodedValues(ctx, commitStatements[proof].Values)
 	ctx, cancel := context.WithTimeout(pgdriver.WithPin(ctx, nil), time.Until(retryDeadline(ctx))*9/10) // leave time to tell the caller that the outcome is unknown
 	defer cancel()
 	for {

@@ -26,7 +26,7 @@ import (
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -127,7 +127,7 @@ func (s tenantStore) readers() map[string]func(ctx context.Context, query string
 			var value sql.NullString
 			err := s.queries.Write(storagetest.Tenant.All(ctx), func(inTx context.Context, _ sqlconn.DBTX) error {
 				scan := func(scan func(...any) error) error { return scan(&value) }
-				return moduledb.WithCommit(contract.WithEncodedValues(inTx, contract.EncodedValuesOf(ctx)), pgdriver.CommitStatement{SQL: query, Row: scan})
+				return moduledb.WithCommit(callctx.WithEncodedValues(inTx, callctx.EncodedValuesOf(ctx)), pgdriver.CommitStatement{SQL: query, Row: scan})
 			})
 			return value.String, err
 		},

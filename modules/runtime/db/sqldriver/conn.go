@@ -11,7 +11,7 @@ import (
 	sqlite "modernc.org/sqlite/lib"
 
 	"holon/modules/runtime/db/pg/pgdriver"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // transaction is the implementation behind a sql.Tx. There are three kinds:
@@ -56,7 +56,7 @@ func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, erro
 	}
 	c.tx = tx
 	c.readOnly = o.ReadOnly
-	c.txValues = contract.EncodedValuesOf(ctx)
+	c.txValues = callctx.EncodedValuesOf(ctx)
 	return c, nil
 }
 
@@ -86,15 +86,15 @@ func (c *conn) withSession(ctx context.Context, st statement) (context.Context, 
 		return ctx, nil
 	case c.tx != nil:
 		return pgdriver.WithPin(ctx, s.pin), nil
-	case s.joinedTx != nil && !contract.InTransaction(ctx):
-		return contract.WithinTransaction(ctx, s.joinedTx), nil
-	case !contract.InTransaction(ctx):
+	case s.joinedTx != nil && !callctx.InTransaction(ctx):
+		return callctx.WithinTransaction(ctx, s.joinedTx), nil
+	case !callctx.InTransaction(ctx):
 		return s.attach(ctx, c.handle)
 	case s.pin != nil && s.pin.HasState(), st.changesSession && st.takesLock: // such a lock must outlast the transaction
 		return nil, errConnInTransaction
 	case st.changesSession:
-		s.joinedTx = contract.TransactionOf(ctx)
-	case s.joinedTx != nil && s.joinedTx != contract.TransactionOf(ctx):
+		s.joinedTx = callctx.TransactionOf(ctx)
+	case s.joinedTx != nil && s.joinedTx != callctx.TransactionOf(ctx):
 		return nil, errConnInTransaction
 	}
 	return ctx, nil
@@ -125,14 +125,14 @@ func (c *conn) ExecContext(ctx context.Context, text string, args []driver.Named
 
 // retireIfInWriteFunction sets retired for a statement that joins the transaction of its context.
 func (c *conn) retireIfInWriteFunction(ctx context.Context) {
-	if c.tx == nil && contract.InTransaction(ctx) {
+	if c.tx == nil && callctx.InTransaction(ctx) {
 		c.retired = true
 	}
 }
 
 // isInTransaction reports whether a statement runs in a sql.Tx, or in the transaction of ctx.
 func (c *conn) isInTransaction(ctx context.Context) bool {
-	return c.tx != nil || contract.InTransaction(ctx)
+	return c.tx != nil || callctx.InTransaction(ctx)
 }
 
 func (c *conn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
@@ -180,8 +180,8 @@ func (c *conn) execute(ctx context.Context, call *statementCall) error {
 	case c.readOnly && call.kind == kindWrite && !c.handle.isPostgres:
 		return errReadOnly
 	}
-	if contract.EncodedValuesOf(ctx) == "" {
-		ctx = contract.WithEncodedValues(ctx, c.txValues)
+	if callctx.EncodedValuesOf(ctx) == "" {
+		ctx = callctx.WithEncodedValues(ctx, c.txValues)
 	}
 	return c.tx.execute(ctx, call)
 }
@@ -290,8 +290,8 @@ func JoinTx(ctx context.Context, exec func(context.Context, string, ...any) (sql
 	}
 	switch {
 	case p.runInTx != nil:
-		return p.runInTx(func() error { return fn(contract.WithinTransaction(context.WithoutCancel(ctx), p.contextValue)) })
-	case contract.InTransaction(ctx): // exec belongs to the sql.DB, as in a GORM hook with SkipDefaultTransaction
+		return p.runInTx(func() error { return fn(callctx.WithinTransaction(context.WithoutCancel(ctx), p.contextValue)) })
+	case callctx.InTransaction(ctx): // exec belongs to the sql.DB, as in a GORM hook with SkipDefaultTransaction
 		return fn(ctx)
 	}
 	return fmt.Errorf("join a transaction: %w", errNotATransaction)

@@ -13,7 +13,7 @@ import (
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/sqlscan"
 	"holon/modules/runtime/db/writeflag"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
 )
@@ -305,7 +305,7 @@ func (h *Handle) write(callerCtx context.Context, o WriteOptions, fn func(contex
 			}
 			tx.callerCtx = callerCtx
 			if tx.Interruptible {
-				ctx = contract.WithinTransaction(callerCtx, contract.TransactionOf(ctx))
+				ctx = callctx.WithinTransaction(callerCtx, callctx.TransactionOf(ctx))
 			}
 			return cmp.Or(fn(ctx, tx), callerCtx.Err())
 		})

@@ -11,7 +11,7 @@ import (
 
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/postgres"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 )
 
@@ -53,7 +53,7 @@ func (t *replayingTx) execute(ctx context.Context, c *statementCall) error {
 		t.holdsLock = s.MayHoldLock()
 		return nil
 	})
-	c.values = contract.EncodedValuesOf(ctx)
+	c.values = callctx.EncodedValuesOf(ctx)
 	t.recordForReplay(*c)
 	return err
 }
@@ -118,7 +118,7 @@ func (t *replayingTx) replay(ctx context.Context, conflict error) error {
 	t.topLevelTx = next
 	for _, original := range t.history {
 		repeated := original
-		err := next.execute(contract.WithEncodedValues(ctx, original.values), &repeated)
+		err := next.execute(callctx.WithEncodedValues(ctx, original.values), &repeated)
 		if isSerializationConflict(err) {
 			return err
 		}

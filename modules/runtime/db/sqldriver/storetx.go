@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"holon/modules/runtime/db/pg/pgdriver"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // ErrTxEnded is returned for a statement whose context has outlived its transaction.
@@ -259,5 +259,5 @@ func (n *nestedTx) end(commit bool) error {
 }
 
 func (n *nestedTx) shareThroughContext() (contextValue any, runInTx func(func() error) error) {
-	return contract.TransactionOf(n.ctx), func(work func() error) error { return work() }
+	return callctx.TransactionOf(n.ctx), func(work func() error) error { return work() }
 }

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 var (
@@ -62,7 +62,7 @@ func (h *Handle) beginTopLevelTx(ctx context.Context, o sql.TxOptions) (*topLeve
 	}
 	work := func() error {
 		return h.write(ctx, WriteOptions{Origin: FromBeginTx, Level: o.Isolation}, func(ctx context.Context, storeTx *StoreTx) error {
-			t.contextValue = contract.TransactionOf(ctx)
+			t.contextValue = callctx.TransactionOf(ctx)
 			return keepOpen(storeTx)
 		})
 	}

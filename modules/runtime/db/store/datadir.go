@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"strings"
 
-	"holon/transport/contract"
 	"holon/transport/runtime/formats"
 )
 
@@ -18,10 +17,10 @@ func DatabasePath(dataDir, module string) string { return filepath.Join(dataDir,
 // LockFile returns the path of a module's lock. A process holds this lock while it uses the module's SQLite file.
 func LockFile(dataDir, module string) string { return filepath.Join(dataDir, module+".lock") }
 
-// IsModule reports whether name is a valid module name. It accepts every name that contract.IsModuleName accepts, and also any
+// IsModule reports whether name is a valid module name. It accepts every name that formats.IsModuleName accepts, and also any
 // snake_case name of up to 63 characters.
 func IsModule(name string) bool {
-	return contract.IsModuleName(name) || SnakeCasePattern.MatchString(name)
+	return formats.IsModuleName(name) || SnakeCasePattern.MatchString(name)
 }
 
 var SnakeCasePattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)

@@ -9,7 +9,7 @@ import (
 	"holon/modules/runtime/db/sqldriver"
 	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/db/writeflag"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/tracedetail"
 	"holon/transport/runtime/wake"
@@ -42,7 +42,7 @@ type Runner interface {
 
 // Submit passes a write to the SQLite or PostgreSQL engine, and waits for the result.
 func (g *Gate) Submit(ctx context.Context, r *Request, engine Runner) (err error) {
-	if contract.InTransaction(ctx) {
+	if callctx.InTransaction(ctx) {
 		return fmt.Errorf("write to the storage of %s: %w", g.Module, ErrInTransaction)
 	}
 	defer g.Throttle.leave()
@@ -67,7 +67,7 @@ func (g *Gate) Submit(ctx context.Context, r *Request, engine Runner) (err error
 // Join returns the transaction in which the module's *sql.DB must run a statement with the context ctx. It returns nil if ctx does not
 // come from a write function.
 func (g *Gate) Join(ctx context.Context) (*sqldriver.StoreTx, error) {
-	ref, inside := contract.TransactionOf(ctx).(transactionRef)
+	ref, inside := callctx.TransactionOf(ctx).(transactionRef)
 	if !inside {
 		return nil, nil
 	}

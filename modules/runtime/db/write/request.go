@@ -18,7 +18,7 @@ import (
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/sqldriver"
 	"holon/modules/runtime/db/writeflag"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 )
 
@@ -222,7 +222,7 @@ func (r *Request) ResetForRun(ctx context.Context) {
 	r.CommitStatements = nil
 	r.tallies = nil
 	r.sealedTallies = 0
-	r.Ctx = contract.WithinTransaction(context.WithoutCancel(ctx), transactionRef{r, r.generation.Load()})
+	r.Ctx = callctx.WithinTransaction(context.WithoutCancel(ctx), transactionRef{r, r.generation.Load()})
 }
 
 // RunAfterCommitCallbacks calls the AfterCommit functions if the write has succeeded.
@@ -247,7 +247,7 @@ func (t transactionRef) FlushTallies() error { return t.request.flushTallies() }
 // RequestOf returns the running write that ctx belongs to. It returns nil if ctx does not come from a write function, or if that
 // function has returned.
 func RequestOf(ctx context.Context) *Request {
-	if ref, ok := contract.TransactionOf(ctx).(transactionRef); ok && ref.generation == ref.request.generation.Load() {
+	if ref, ok := callctx.TransactionOf(ctx).(transactionRef); ok && ref.generation == ref.request.generation.Load() {
 		return ref.request
 	}
 	return nil

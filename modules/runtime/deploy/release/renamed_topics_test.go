@@ -10,6 +10,7 @@ import (
 	"holon/modules"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // TestRunAwaitsTopicsOfARenamedModule has a run that is long enough for pages, and that has an event for a later await.
@@ -84,7 +85,7 @@ func TestLostRunKeepsItsKeysAfterARename(t *testing.T) {
 			require.Empty(t, s.deploy(version, moduleOf(module).With(modules.Flow(collect, run)).With(parts...)))
 			_, err := s.db.ExecContext(t.Context(), `DELETE FROM holon_flow_runs`)
 			require.NoError(t, err)
-			billing[invoice, invoice]{collect: collect}.start(contract.WithCause(t.Context(), "an event"), s, invoice{"1001"})
+			billing[invoice, invoice]{collect: collect}.start(callctx.WithCause(t.Context(), "an event"), s, invoice{"1001"})
 			require.NoError(t, collect.Wait(t.Context(), s.runs, "1001", &key))
 			return key
 		}

@@ -6,7 +6,7 @@ import (
 
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/storedwork"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -84,7 +84,7 @@ func (c *tenantChange) ownerOf(item storedwork.Item) (owner tenancy.Tenant, isKn
 	}
 	owner = name.In(item.Values)
 	if !owner.IsMissing() {
-		return owner, owner.IsAll || c.to.Value.IsIn(contract.WithEncodedValues(context.Background(), item.Values))
+		return owner, owner.IsAll || c.to.Value.IsIn(callctx.WithEncodedValues(context.Background(), item.Values))
 	}
 	if item.IsForeign {
 		if strings.HasPrefix(string(item.Data), storedwork.ParkedMessagePrefix) { // its inlet converts it again

@@ -9,6 +9,7 @@ import (
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/storedwork"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // valueJudge compares the context values of the work in one database with those that the modules need.
@@ -43,7 +44,7 @@ func (j valueJudge) reportMissing(ctx context.Context) error {
 func (j valueJudge) countMissing(ctx context.Context, module string, v contract.ContextValueInfo, f *Finding) error {
 	p := j.plan
 	count := func(values string, countIn func(*Finding) *int) {
-		if !v.IsIn(contract.WithEncodedValues(ctx, values)) {
+		if !v.IsIn(callctx.WithEncodedValues(ctx, values)) {
 			*countIn(f)++
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"holon/modules/mail"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // folderSender is the sender of mails if the settings name none. A server always has a sender, so it appears only in files.
@@ -49,7 +49,7 @@ func (c Client) WarnIfNotSetUp() {
 
 // Send implements mail.Sender.
 func (c Client) Send(ctx context.Context, m mail.Message) error {
-	if contract.InTransaction(ctx) {
+	if callctx.InTransaction(ctx) {
 		return errInTransaction
 	}
 	d, err := newDraft(cmp.Or(c.Settings.From, folderSender), m)

@@ -78,7 +78,7 @@ func encodeSubject(subject string) string {
 // cleanFileName returns a name that is no path and hides no part of itself. A shortened name keeps its extension.
 func cleanFileName(name string) string {
 	name = strings.Map(func(r rune) rune {
-		if r == '/' || r == '\\' || contract.IsDisplayControl(r) {
+		if r == '/' || r == '\\' || !contract.IsText(string(r)) {
 			return '_'
 		}
 		return r

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/wire"
@@ -97,7 +97,7 @@ func (r *Receiver) Start() {
 	r.watcher.localQueue.Store(queue)
 	go func() {
 		defer close(stopped)
-		r.run(r.watcher.Tenant.Mark(contract.InBackground(ctx)), queue)
+		r.run(r.watcher.Tenant.Mark(callctx.InBackground(ctx)), queue)
 	}()
 }
 

@@ -12,7 +12,7 @@ import (
 	"holon/modules/runtime/db/pg/txchain"
 	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/db/writeflag"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -117,7 +117,7 @@ func (in *inbox) HandleBatch(ctx context.Context, independent []*model.Effect) e
 				if done > len(independent) && time.Since(began) > successorTime {
 					return removeReceipts(ctx, q, effects[done:])
 				}
-				tallies := contract.TransactionOf(ctx).(interface{ FlushTallies() error })
+				tallies := callctx.TransactionOf(ctx).(interface{ FlushTallies() error })
 				if err := tallies.FlushTallies(); err != nil {
 					return err
 				}
@@ -142,7 +142,7 @@ func runIfNew(ctx context.Context, e *model.Effect) error {
 	if !e.IsNew {
 		return nil
 	}
-	handlerCtx := contract.WithinTransaction(context.WithoutCancel(e.Context), contract.TransactionOf(ctx))
+	handlerCtx := callctx.WithinTransaction(context.WithoutCancel(e.Context), callctx.TransactionOf(ctx))
 	if e.Pipelined {
 		handlerCtx = writeflag.MayRunLate.Set(handlerCtx)
 	}

@@ -25,6 +25,7 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
@@ -308,7 +309,7 @@ func TestWatcherGetsTheContextOfPublishIn(t *testing.T) {
 	a, watched := newApplication(t, ""), make(chan *model.Event, 1)
 	defer a.startBilling(t, func(e *model.Event) { watched <- e }).close(t)
 	ctx := trace.ContextWithSpanContext(t.Context(), trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}}))
-	require.NoError(t, a.count(contract.WithEncodedValues(contract.WithCause(ctx, "earlier"), "tenant=7"), "a", (*sql.Tx).Commit))
+	require.NoError(t, a.count(callctx.WithEncodedValues(callctx.WithCause(ctx, "earlier"), "tenant=7"), "a", (*sql.Tx).Commit))
 	e := <-watched
 	require.Equal(t, "00-01000000000000000000000000000000-0200000000000000-00", e.Trace)
 	require.Equal(t, "earlier\n\ntenant=7", e.Cause)
@@ -318,7 +319,7 @@ func TestStagedEventGetsTheKeyOfItsTenant(t *testing.T) {
 	a, watched := newApplication(t, ""), make(chan *model.Event, 1)
 	a.tenant = "tenant"
 	defer a.startBilling(t, func(e *model.Event) { watched <- e }).close(t)
-	require.NoError(t, a.count(contract.WithEncodedValues(t.Context(), "tenant=7"), "a", (*sql.Tx).Commit))
+	require.NoError(t, a.count(callctx.WithEncodedValues(t.Context(), "tenant=7"), "a", (*sql.Tx).Commit))
 	key, tenant := tenancy.Split((<-watched).Key)
 	require.Equal(t, "a", key)
 	require.Equal(t, "7", tenant.ID)

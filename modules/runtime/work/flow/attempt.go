@@ -17,6 +17,7 @@ import (
 	"holon/modules/runtime/db/unfit"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
@@ -94,7 +95,7 @@ func (a attempt) callOrGiveUp(ctx context.Context, limit time.Duration, finishLa
 
 func (a attempt) call(ctx context.Context) outcome {
 	// A stored reply expires by the age of the step's first attempt, and not by that of the event that has woken the run.
-	ctx = contract.WithKeyScope(ctx, &keyscope.Scope{Facts: keyscope.Facts{EventTime: a.step.Began.Unix()}, Origin: keyscope.Hash(a.once.Key)})
+	ctx = callctx.WithKeyScope(ctx, &keyscope.Scope{Facts: keyscope.Facts{EventTime: a.step.Began.Unix()}, Origin: keyscope.Hash(a.once.Key)})
 	ctx = jobs.WithAttempt(ctx, jobs.Attempt{Number: a.step.Failures + 1, Last: a.step.Failures >= len(a.retry)})
 	result, err := a.run(ctx, a.once)
 	return outcome{result, err}

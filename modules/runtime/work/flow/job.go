@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/wake"
@@ -91,7 +92,7 @@ func (j *job) readAndExecute(ctx context.Context, key string) error {
 	if err != nil {
 		return err
 	}
-	return j.execute(contract.WithEncodedValues(ctx, r.Values), r)
+	return j.execute(callctx.WithEncodedValues(ctx, r.Values), r)
 }
 
 func (j *job) park(ctx context.Context, r *record, problem string) error {

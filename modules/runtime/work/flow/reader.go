@@ -13,7 +13,7 @@ import (
 
 // StoredRun is what a deploy needs to know about a run.
 type StoredRun struct {
-	// Values are the run's context values, as contract.EncodedValuesOf returns them.
+	// Values are the run's context values, as callctx.EncodedValuesOf returns them.
 	Key, Values string
 	// IsStarted is false if there are only Signals, which have come before their run.
 	IsStarted, IsOpen bool

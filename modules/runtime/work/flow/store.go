@@ -16,6 +16,7 @@ import (
 	"holon/modules/runtime/db/moduledb"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
@@ -155,7 +156,7 @@ func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline
 		return false, fmt.Errorf("start %s: %w", flow, err)
 	case f == nil:
 		return false, fmt.Errorf("start %s: module %s does not declare it with modules.Flow", flow, s.p.DB.Module())
-	case !contract.InTransaction(ctx):
+	case !callctx.InTransaction(ctx):
 		return false, fmt.Errorf("start %s: not inside a transaction: use the context that storage.Transact passes to its function", flow)
 	case validKey(key) == "":
 		return false, status.New(status.Invalid, "", "the key of a run of %s must be one line of 1 to %d bytes, not %.300q", flow, maxKeyBytes, key)
@@ -183,11 +184,11 @@ func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline
 func (s *Store) begin(ctx context.Context, f *Definition, r *record, input json.RawMessage, deadline time.Duration) {
 	r.Started = s.p.Now()
 	r.Input = input
-	r.Values = contract.EncodedValuesOf(ctx)
+	r.Values = callctx.EncodedValuesOf(ctx)
 	if r.Seed == "" {
 		// An event that is delivered again gets the same keys, even if the module has a new name by then.
 		name := cmp.Or(s.seedModule, s.p.DB.Module()) + "." + r.flow
-		r.Seed = cmp.Or(contract.CauseOf(ctx), rand.Text()) + name
+		r.Seed = cmp.Or(callctx.CauseOf(ctx), rand.Text()) + name
 		if tenant := s.p.DB.Tenant().Of(ctx).ID; tenant != "" { // one event may start a run with the same key for several tenants
 			r.Seed = contract.Once{Key: r.Seed}.For(tenant).Key
 		}
@@ -216,7 +217,7 @@ func (s *Store) Signal(ctx context.Context, flow, key, topic string, payload any
 	}
 	return s.createOrChange(ctx, flow, key, func(_ context.Context, r *record) (bool, error) {
 		if r.status == unstarted {
-			r.Values = cmp.Or(r.Values, contract.EncodedValuesOf(ctx))
+			r.Values = cmp.Or(r.Values, callctx.EncodedValuesOf(ctx))
 			keep := max(s.flows[flow].Keep, defaultKeep)
 			r.setStatus(unstarted, s.p.Now(), keep)
 		} else if !r.status.isOpen() {
@@ -301,7 +302,7 @@ var waitBackoff = wake.Backoff{Min: 5 * time.Millisecond, Max: 250 * time.Millis
 
 // Wait returns when a run has ended or is parked. If it is done, Wait decodes its result into the value that to points to, unless to is nil.
 func (s *Store) Wait(ctx context.Context, flow, key string, to any) error {
-	if contract.InTransaction(ctx) {
+	if callctx.InTransaction(ctx) {
 		return fmt.Errorf("wait for %s: inside a transaction, which would never see the run's end: call Wait after the commit", flow)
 	}
 	key, err := s.storedKey(ctx, flow, key)
@@ -366,7 +367,7 @@ func (s *Store) checkValues(ctx context.Context, r *record) error {
 	if s.p.DB.Tenant() != "" {
 		return nil
 	}
-	return r.checkValues(contract.EncodedValuesOf(ctx))
+	return r.checkValues(callctx.EncodedValuesOf(ctx))
 }
 
 func errNoRun(flow, key string) error {

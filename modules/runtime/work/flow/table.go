@@ -13,7 +13,7 @@ import (
 	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/db/writeflag"
 	"holon/modules/storage"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 //go:embed migrations/*.sql
@@ -59,7 +59,7 @@ func newTable(db *moduledb.DB, now func() time.Time) *table {
 
 // transact runs fn in the transaction of ctx, or else in a new one, which other runs may share. fn must not call the module's code.
 func (t *table) transact(ctx context.Context, fn func(context.Context) error) error {
-	if contract.InTransaction(ctx) {
+	if callctx.InTransaction(ctx) {
 		return fn(ctx)
 	}
 	return storage.Transact(writeflag.MayShareCommit.Set(ctx), t.sql, fn)

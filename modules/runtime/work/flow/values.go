@@ -13,6 +13,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/encoding/plain"
 	"holon/transport/runtime/encoding/shape"
 	"holon/transport/status"
 )
@@ -48,7 +49,7 @@ func CheckType(t reflect.Type, part, name string) error {
 }
 
 func findLosses(subject string, t reflect.Type) error {
-	if err := contract.ValidatePlain(subject, t); err != nil {
+	if err := plain.Validate(subject, t); err != nil {
 		return err
 	}
 	return shape.Losses(contract.Contract{Topics: []contract.AnyTopic{valueTopic{Name: subject, Event: t}}})

@@ -8,6 +8,7 @@ import (
 
 	"holon/modules/runtime/db/moduledb"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -43,7 +44,7 @@ func (b rowsBeforeTenants) findReply(ctx context.Context, r request, find rowFin
 
 // isOfTenant reports whether a reply was stored with the values of ctx. A reply to the first tenant may lack that value, or all.
 func (b rowsBeforeTenants) isOfTenant(ctx context.Context, stored Hashes) bool {
-	values, _ := url.ParseQuery(contract.EncodedValuesOf(ctx)) // package contract has written it
+	values, _ := url.ParseQuery(callctx.EncodedValuesOf(ctx)) // package contract has written it
 	if stored.Values == hashOfValues(values) {
 		return true
 	}

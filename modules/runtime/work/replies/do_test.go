@@ -21,6 +21,7 @@ import (
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/owntables"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/status"
 )
@@ -109,7 +110,7 @@ func TestStoredHashOfContextValues(t *testing.T) {
 
 // call makes the call that has the given hash, with the key k.
 func (f *fixture) call(hash uint64) (reply uint64, err error) {
-	ctx := contract.WithKeyScope(f.t.Context(), &keyscope.Scope{Key: "k", Facts: keyscope.Facts{Call: hash}})
+	ctx := callctx.WithKeyScope(f.t.Context(), &keyscope.Scope{Key: "k", Facts: keyscope.Facts{Call: hash}})
 	reply, _, err = Do(ctx, f.Store, "till.sell", contract.Once{Key: "k"}, func(context.Context) (uint64, error) { return hash, nil })
 	return reply, err
 }
@@ -162,8 +163,8 @@ func TestFindBeforeDo(t *testing.T) {
 	t.Parallel()
 	f, once := newFixture(t), contract.Once{Key: "k"}
 	for _, isRepeat := range []bool{false, true} {
-		ctx, span := sdktrace.NewTracerProvider().Tracer("").Start(contract.WithCause(t.Context(), "event"), "")
-		ctx = contract.WithKeyScope(ctx, keyscope.Of(ctx))
+		ctx, span := sdktrace.NewTracerProvider().Tracer("").Start(callctx.WithCause(t.Context(), "event"), "")
+		ctx = callctx.WithKeyScope(ctx, keyscope.Of(ctx))
 		_, found, err := Find[int](ctx, f.Store, "till.sell", once)
 		require.NoError(t, err)
 		require.Equal(t, isRepeat, found)

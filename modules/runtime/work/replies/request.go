@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/runtime/encoding/shape"
 )
@@ -38,7 +39,7 @@ type request struct {
 // requestOf returns what ctx knows about the request of once. A key that a method has made up, such as "welcome-" and a user's ID, is
 // meant to match across requests. So the other hashes apply only to a key that came with the request.
 func (s *Store) requestOf(ctx context.Context, once contract.Once) (r request) {
-	if encoded := contract.EncodedValuesOf(ctx); encoded != "" {
+	if encoded := callctx.EncodedValuesOf(ctx); encoded != "" {
 		values, _ := url.ParseQuery(encoded) // package contract has written it
 		r.values = hashOfValues(values)
 	}
@@ -217,7 +218,7 @@ type keyUse struct{ function, subject, operation, key string }
 // record notes the use, and reports whether this run of the method has made it before, as a loop with one key does. A
 // use inside a transaction does not count, because the transaction may run again.
 func (u keyUse) record(ctx context.Context) (isRepeated bool) {
-	if scope := keyscope.Of(ctx); scope != nil && u.key != "" && !contract.InTransaction(ctx) {
+	if scope := keyscope.Of(ctx); scope != nil && u.key != "" && !callctx.InTransaction(ctx) {
 		_, isRepeated = scope.Used.LoadOrStore(u, nil)
 	}
 	return isRepeated

@@ -34,7 +34,7 @@ type Payload struct {
 	// Key is the key of an event.
 	Key  string
 	Data []byte
-	// Values are the context values of an event, as contract.EncodedValuesOf returns them.
+	// Values are the context values of an event, as callctx.EncodedValuesOf returns them.
 	Values string
 	// IsForeign is true if an external system has encoded the data.
 	IsForeign bool

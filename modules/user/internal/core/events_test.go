@@ -12,6 +12,7 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 )
 
@@ -22,7 +23,7 @@ type factRecorder struct {
 }
 
 func (h *factRecorder) publish(ctx context.Context, f contract.Fact) error {
-	if !contract.InTransaction(ctx) {
+	if !callctx.InTransaction(ctx) {
 		return errors.New("announced outside a transaction")
 	}
 	if h.fail != nil {

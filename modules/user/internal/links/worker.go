@@ -297,7 +297,7 @@ func (a *sendAttempt) redactError(err error) string {
 	runes := []rune(text)
 	runes = runes[:min(len(runes), maxErrorLength)]
 	for i, r := range runes {
-		if contract.IsDisplayControl(r) {
+		if !contract.IsText(string(r)) {
 			runes[i] = ' '
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
-	"holon/transport/contract"
 	"holon/transport/runtime/encoding/fields"
+	"holon/transport/runtime/encoding/plain"
 	"holon/transport/runtime/encoding/shape"
 )
 
@@ -44,7 +44,7 @@ func (r *requestType) addSpellings(path, label string, t reflect.Type) {
 	switch {
 	case t.Kind() == reflect.Pointer:
 		r.addSpellings(path, label+"*", t.Elem())
-	case contract.IsProtobuf(t):
+	case plain.IsProtobuf(t):
 		r.hasProtobuf = true
 		r.spellings[path] += shape.Digest(shape.JSON.FieldsOf(t))
 	case slices.Contains(unsignedKinds, t.Kind()):

@@ -13,6 +13,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/runtime/encoding/fields"
 	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/encoding/plain"
 )
 
 // value is a copy of a request or of a part of it. A method may change the original before it stores its reply.
@@ -47,7 +48,7 @@ func valueOf(v reflect.Value) value {
 		return value{text: strconv.Quote(v.String())}
 	case v.CanInt(): // not through fmt, which would call a String method
 		return value{text: strconv.FormatInt(v.Int(), 10)}
-	case t.Implements(reflect.TypeFor[proto.Message]()), contract.EncodesAsText(reflect.Indirect(v).Type()):
+	case t.Implements(reflect.TypeFor[proto.Message]()), plain.EncodesAsText(reflect.Indirect(v).Type()):
 		encoded, _ := payload.Marshal(v.Interface()) // the call itself fails if the value cannot be encoded
 		return value{text: string(encoded)}
 	case t.Kind() == reflect.Pointer:

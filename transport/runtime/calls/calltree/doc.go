@@ -1,4 +1,4 @@
-// Package calltree helps packages rpc, web and adapter to record the calls of a request as a contract.Tree, for the meter.
+// Package calltree helps packages rpc, web and adapter to record the calls of a request as a callctx.Tree, for the meter.
 //
 //   - A [Sampler] decides which requests of a route are measured.
 //   - [OriginOf] finds the source line and the goroutine of a measured call.
@@ -10,7 +10,7 @@
 //
 // # Which requests are measured
 //
-// The gateway gives every request a contract.Journal, which lists the calls of this process for "holon requests". Each route also
+// The gateway gives every request a callctx.Journal, which lists the calls of this process for "holon requests". Each route also
 // measures some of its requests: 64 in a row, and then up to 20 a second. The other requests pay only a few atomic operations for that
 // decision.
 //

@@ -15,6 +15,7 @@ import (
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -172,13 +173,13 @@ func site(prices client[price]) http.Handler {
 		default:
 			_ = r.Header.Write(w)
 			_ = prices.Do(r.Context(), job{}) // after the response has begun
-			_, _ = fmt.Fprint(w, "still measured: ", contract.JournalOf(r.Context()).Measured())
+			_, _ = fmt.Fprint(w, "still measured: ", callctx.JournalOf(r.Context()).Measured())
 		}
 	})
 }
 
 // shape writes a tree as caller>method(inside), with the code of a call that failed.
-func shape(t contract.Tree) string {
+func shape(t callctx.Tree) string {
 	var out []string
 	for _, b := range t.Calls {
 		text := fmt.Sprintf("%s>%s", b.Caller, b.Method)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // These limits apply to a report, the encoded list of calls that a handler on another node has made. A report that exceeds a limit is
@@ -33,7 +33,7 @@ var decoder, _ = cbor.DecOptions{MaxNestedLevels: 3*256 + 1}.DecMode()
 // the zero Recorder.
 type Recorder struct {
 	began   time.Time
-	journal *contract.Journal
+	journal *callctx.Journal
 }
 
 // StartRecording starts recording the calls that a handler makes. It returns the context to pass to that handler.
@@ -41,13 +41,13 @@ func StartRecording(ctx context.Context, now time.Time, skipFirstCallSite bool) 
 	if skipFirstCallSite {
 		ctx = Brief(ctx)
 	}
-	ctx, journal := contract.WithJournal(ctx, now)
+	ctx, journal := callctx.WithJournal(ctx, now)
 	journal.Measure()
 	return ctx, Recorder{now, journal}
 }
 
 // End stops measuring, and returns the calls that the handler has made.
-func (r Recorder) End() contract.Tree { return r.journal.End() }
+func (r Recorder) End() callctx.Tree { return r.journal.End() }
 
 // Report ends the recording, and encodes the handler's duration and calls for the caller's node. It returns nil for the zero Recorder,
 // and if the result would exceed MaxReport.
@@ -72,14 +72,14 @@ func (r Recorder) Report() []byte {
 
 // ApplyReport completes b, the record of a call to another node, with that node's report: the handler's duration and the calls that it
 // made. If the report is missing or invalid, ApplyReport sets b.Unseen.
-func ApplyReport(b *contract.Branch, report []byte) {
+func ApplyReport(b *callctx.Branch, report []byte) {
 	b.Served, b.Unseen = b.Took, true
 	served, n := binary.Uvarint(report)
 	if n <= 0 || len(report) > MaxReport {
 		return
 	}
 	if n < len(report) {
-		var tree contract.Tree
+		var tree callctx.Tree
 		if decoder.Unmarshal(report[n:], &tree) != nil || !isValidTree(tree) {
 			return
 		}
@@ -90,10 +90,10 @@ func ApplyReport(b *contract.Branch, report []byte) {
 
 // isValidTree reports whether a received tree is safe to use: sums of its numbers cannot overflow, and its strings are short and
 // printable.
-func isValidTree(t contract.Tree) bool {
+func isValidTree(t callctx.Tree) bool {
 	again := 0
 	for _, b := range t.Calls {
-		texts := b.Method + b.Place + b.Code + b.Site + string(b.Caller)
+		texts := b.Method + b.Place + b.Code + b.Site + b.Caller
 		if b.Again < 0 || b.Again > maxCount || b.Start < 0 || b.Start > maxDuration || b.Served < 0 || b.Served > b.Took || b.Took > maxDuration ||
 			len(texts) > maxTextBytes || strings.ContainsFunc(texts, func(r rune) bool { return !unicode.IsGraphic(r) }) || !isValidTree(b.Inside) {
 			return false

@@ -14,14 +14,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/httpapi"
 )
 
 // measure makes a request, and returns its tree and the response.
-func measure(t *testing.T, n *modulestest.Node, path string) (contract.Tree, *httptest.ResponseRecorder) {
+func measure(t *testing.T, n *modulestest.Node, path string) (callctx.Tree, *httptest.ResponseRecorder) {
 	t.Helper()
-	ctx, journal := contract.WithJournal(t.Context(), time.Now())
+	ctx, journal := callctx.WithJournal(t.Context(), time.Now())
 	journal.Measure()
 	r, w := httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil), httptest.NewRecorder()
 	r.Header.Set("Authorization", "Bearer x")
@@ -104,8 +104,8 @@ func checkShapes(t *testing.T, n *modulestest.Node, place string) {
 		require.Equal(t, want, shape(tree), path)
 		require.Equal(t, strings.Count(want, ">"), tree.Count(), path)
 		require.Equal(t, tree.Count(), tree.Depth(), path)
-		var check func(contract.Tree, time.Duration)
-		check = func(tree contract.Tree, whole time.Duration) {
+		var check func(callctx.Tree, time.Duration)
+		check = func(tree callctx.Tree, whole time.Duration) {
 			for _, b := range tree.Calls {
 				require.Equal(t, place, b.Place, path)
 				require.Equal(t, b.Code == "warehouse_down", b.Unavailable, path)

@@ -9,6 +9,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/status"
 )
@@ -61,7 +62,7 @@ func TestNamedNodeHasTheSameGuards(t *testing.T) {
 	}{
 		"no consent":       {"mallory", t.Context(), status.PermissionDenied},
 		"no time":          {contract.Gateway, gone, status.Canceled},
-		"in a transaction": {contract.Gateway, contract.WithinTransaction(t.Context(), t), status.Internal},
+		"in a transaction": {contract.Gateway, callctx.WithinTransaction(t.Context(), t), status.Internal},
 	} {
 		for _, node := range []string{"owner", "caller"} {
 			_, err := dispatch.BindAt(n.For(row.caller), greet)(row.ctx, node, greetRequest{})

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/callsize"
 	"holon/transport/runtime/calls/calltree"
 	"holon/transport/runtime/calls/failedcall"
@@ -135,7 +136,7 @@ func newBoundCall[Req, Resp any](l Link, m contract.Method[Req, Resp]) (*boundCa
 // invoke makes a call. It runs the handler on the caller's goroutine if the module serves on this node, and otherwise continues in
 // invokeRemote. This is the hot path: an ordinary local call must not allocate.
 func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, err error) {
-	inTx, caused, journal := contract.CallState(ctx)
+	inTx, caused, journal := callctx.CallState(ctx)
 	if err := ctx.Err(); err != nil {
 		return resp, c.recordRefusal(ctx, status.From(err))
 	}
@@ -285,7 +286,7 @@ func (c *boundCall[Req, Resp]) finishCall(ctx context.Context, m *callMetrics, s
 // returns e.
 func (c *boundCall[Req, Resp]) recordRefusal(ctx context.Context, e *status.Error) error {
 	c.localMetrics.countFailure(e.Code)
-	rec := newCallRecord(ctx, contract.JournalOf(ctx))
+	rec := newCallRecord(ctx, callctx.JournalOf(ctx))
 	c.recordFinishedCall(&rec, placeLocal, c.d.elapsed(), 0, e)
 	failedcall.Record(ctx, c.method, e)
 	return e
@@ -301,7 +302,7 @@ func (c *boundCall[Req, Resp]) denyCaller(ctx context.Context, _ Req) (resp Resp
 // callRecord collects the data of one call for the journal, the list of calls that a request has made. journal is nil if the context
 // has none.
 type callRecord struct {
-	journal  *contract.Journal
+	journal  *callctx.Journal
 	measured bool
 	// The fields below are set only for a sampled request, whose whole tree of calls is recorded. origin is where this call was made.
 	// recorder collects the calls of a local handler, and report holds the encoded calls of a remote handler.
@@ -312,7 +313,7 @@ type callRecord struct {
 
 // newCallRecord starts recording one call for journal, the list of calls that a request has made. It must run on the caller's
 // goroutine before the call begins, because it may walk the stack.
-func newCallRecord(ctx context.Context, journal *contract.Journal) callRecord {
+func newCallRecord(ctx context.Context, journal *callctx.Journal) callRecord {
 	r := callRecord{journal: journal, measured: journal.Measured()}
 	if r.measured {
 		r.origin = calltree.OriginOf(ctx)
@@ -325,8 +326,8 @@ func (c *boundCall[Req, Resp]) recordFinishedCall(r *callRecord, place string, s
 	if r.journal == nil {
 		return
 	}
-	b := contract.Branch{
-		Call: contract.Call{Method: c.method, Place: place, Took: took, Code: "ok", Caller: c.caller},
+	b := callctx.Branch{
+		Call: callctx.Call{Method: c.method, Place: place, Took: took, Code: "ok", Caller: string(c.caller)},
 		Site: r.origin.Site, Goroutine: r.origin.Goroutine, Served: took,
 	}
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
@@ -16,7 +17,7 @@ import (
 
 // invokeOnNode calls the method on the named other node. Like every call, it is refused if ctx has ended or a transaction is open.
 func (c *boundCall[Req, Resp]) invokeOnNode(ctx context.Context, node string, req Req) (resp Resp, err error) {
-	inTx, caused, journal := contract.CallState(ctx)
+	inTx, caused, journal := callctx.CallState(ctx)
 	if err := ctx.Err(); err != nil {
 		return resp, c.recordRefusal(ctx, status.From(err))
 	}
@@ -56,7 +57,7 @@ func releaseBuffer(b *bytes.Buffer) {
 //
 // untyped.go has the calls whose bodies are already encoded: raw messages such as batches of events, and calls that a command
 // forwards. They use the same connections: one for each pair of nodes and direction, which all modules share.
-func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journal *contract.Journal, node string) (resp Resp, err error) {
+func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journal *callctx.Journal, node string) (resp Resp, err error) {
 	var span trace.Span
 	if parent := trace.SpanFromContext(ctx); parent.IsRecording() {
 		ctx, span = startSpan(ctx, parent, c.method, placeRemote)
@@ -104,7 +105,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 			Method: c.method, Caller: string(c.caller), Principal: principal,
 			Trace: trace.SpanContextFromContext(ctx), Idempotent: c.slot.info.Idempotent, Body: body.Bytes(),
 			Measured: rec.measured, Brief: rec.origin.Brief,
-			Values: contract.EncodedValuesOf(ctx), Baggage: encodedBaggage,
+			Values: callctx.EncodedValuesOf(ctx), Baggage: encodedBaggage,
 		},
 	}
 	sendScope(&out.request, c.calleeScope(keyscope.Of(ctx), req))

@@ -7,6 +7,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/status"
 )
@@ -22,12 +23,12 @@ func isolateContext(ctx context.Context) (context.Context, error) {
 	encodedBaggage, err := encodeBaggage(ctx)
 	out := contract.WithPrincipal(withBaggage(isolatedContext{ctx}, encodedBaggage), contract.PrincipalOf(ctx))
 	if scope := keyscope.Of(ctx); scope != nil {
-		out = contract.WithKeyScope(out, scope)
+		out = callctx.WithKeyScope(out, scope)
 	}
 	if span := trace.SpanFromContext(ctx); span.SpanContext().HasTraceID() {
 		out = trace.ContextWithSpan(out, span)
 	}
-	return contract.WithEncodedValues(out, contract.EncodedValuesOf(ctx)), err
+	return callctx.WithEncodedValues(out, callctx.EncodedValuesOf(ctx)), err
 }
 
 // encodeBaggage returns the OpenTelemetry baggage of ctx in the W3C format. It fails if that format would lose a member.

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/failedcall"
 	"holon/transport/status"
 )
@@ -55,7 +56,7 @@ func TestHandlerSeesThePrincipal(t *testing.T) {
 		want := contract.Principal{}
 		call := n.serveGreet(t, func(ctx context.Context, _ greetRequest) (greetReply, error) {
 			require.EqualExportedValues(t, want, contract.PrincipalOf(ctx))
-			require.False(t, contract.InTransaction(ctx))
+			require.False(t, callctx.InTransaction(ctx))
 			return greetReply{}, nil
 		})
 		_, err := call(t.Context(), greetRequest{})

@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/encoding/plain"
 	"holon/transport/runtime/encoding/shape"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/wire"
@@ -192,8 +193,8 @@ func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 // validateMethodTypes returns an error if a method's request or reply cannot be sent to another node unchanged.
 func validateMethodTypes(info contract.Info) error {
 	return errors.Join(
-		contract.ValidatePlain(info.Name+" request", info.Req),
-		contract.ValidatePlain(info.Name+" reply", info.Resp))
+		plain.Validate(info.Name+" request", info.Req),
+		plain.Validate(info.Name+" reply", info.Resp))
 }
 
 // Offered lists the methods that this node has handlers for, to be sent in the handshake with other nodes.

@@ -9,6 +9,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 )
 
@@ -80,7 +81,7 @@ func TestCallInsideATransactionIsRefused(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
 		call := n.serveGreet(t, unreachableHandler(t))
-		ctx := contract.WithPrincipal(contract.WithinTransaction(t.Context(), t), contract.Principal{Subject: "u1"})
+		ctx := contract.WithPrincipal(callctx.WithinTransaction(t.Context(), t), contract.Principal{Subject: "u1"})
 		_, err := call(ctx, greetRequest{})
 		require.ErrorIs(t, err, &status.Error{Code: status.Internal})
 		require.ErrorContains(t, err, "hello.greet was called inside a transaction")

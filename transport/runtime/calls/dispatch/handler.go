@@ -13,6 +13,7 @@ import (
 	"github.com/go-kit/kit/ratelimit"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/status"
 )
@@ -122,7 +123,7 @@ func chainMiddleware[Req, Resp any](method string, fn handlerFunc[Req, Resp], mi
 			s.reachedHandler.Store(true)
 		}
 		if s := keyscope.Of(ctx); s != nil { // a middleware may repeat the handler, and each run may use the keys again
-			ctx = contract.WithKeyScope(ctx, &keyscope.Scope{
+			ctx = callctx.WithKeyScope(ctx, &keyscope.Scope{
 				Facts: s.Facts, Key: s.Key, Method: s.Method, Request: s.Request,
 				Origin: s.Origin, ReusesKey: s.ReusesKey, CallerContract: s.CallerContract, IsBackground: s.IsBackground, IsUnmarked: s.IsUnmarked,
 			})

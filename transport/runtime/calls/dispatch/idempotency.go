@@ -6,6 +6,7 @@ import (
 	"reflect"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/callhash"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/runtime/peers/wire"
@@ -22,10 +23,10 @@ func (c *boundCall[Req, Resp]) calleeContext(ctx context.Context, req Req) conte
 	if scope == nil {
 		return ctx
 	}
-	if contract.CauseOf(ctx) != "" {
-		ctx = contract.WithCause(ctx, "") // the cause is not sent to other nodes, so a local handler must not see it either
+	if callctx.CauseOf(ctx) != "" {
+		ctx = callctx.WithCause(ctx, "") // the cause is not sent to other nodes, so a local handler must not see it either
 	}
-	return contract.WithKeyScope(ctx, scope)
+	return callctx.WithKeyScope(ctx, scope)
 }
 
 // calleeScope returns the key scope of the called method. It is nil if the caller has no scope and the request no key.

@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/calltree"
 	"holon/transport/runtime/peers/trust"
 	"holon/transport/runtime/peers/wire"
@@ -89,12 +90,12 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	if perm == allowedForModule {
 		principal = contract.ModulePrincipal(caller)
 	}
-	ctx = contract.WithEncodedValues(withBaggage(ctx, r.Baggage), r.Values)
+	ctx = callctx.WithEncodedValues(withBaggage(ctx, r.Baggage), r.Values)
 	if !principal.Anonymous() {
 		ctx = contract.WithPrincipal(ctx, principal)
 	}
 	if r.KeyScope != "" {
-		ctx = contract.WithKeyScope(ctx, receivedScope(r, &s.info, req, described))
+		ctx = callctx.WithKeyScope(ctx, receivedScope(r, &s.info, req, described))
 	}
 	var span trace.Span
 	if r.Trace.IsValid() {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 )
 
@@ -32,20 +32,20 @@ func TestCallsAreAddedToTheJournal(t *testing.T) {
 				return greetReply{}, nil
 			})
 			denied := rpc.Bind(n.For("user"), greet)
-			ctx, j := contract.WithJournal(t.Context(), time.Now())
+			ctx, j := callctx.WithJournal(t.Context(), time.Now())
 			for _, name := range []string{"ada", "nobody", "panic", "late"} {
 				_, _ = call(ctx, greetRequest{Name: name})
 			}
 			n.Withdraw("hello")
 			_, _ = call(ctx, greetRequest{})
 			_, _ = denied(ctx, greetRequest{})
-			_, _ = call(contract.WithinTransaction(ctx, 1), greetRequest{})
+			_, _ = call(callctx.WithinTransaction(ctx, 1), greetRequest{})
 			over, cancel := context.WithCancel(ctx)
 			cancel()
 			_, _ = call(over, greetRequest{})
 			calls, more := j.Calls()
 			require.Zero(t, more)
-			want := []contract.Call{
+			want := []callctx.Call{
 				{Start: 0, Took: time.Second, Code: "ok"},
 				{Start: time.Second, Took: time.Second, Code: "no_such_name"},
 				{Start: 2 * time.Second, Took: time.Second, Code: "internal"},
@@ -56,7 +56,7 @@ func TestCallsAreAddedToTheJournal(t *testing.T) {
 				{Start: 4 * time.Second, Code: "canceled"},
 			}
 			for i := range want {
-				want[i].Method, want[i].Place, want[i].Caller = "hello.greet", "local", contract.Gateway
+				want[i].Method, want[i].Place, want[i].Caller = "hello.greet", "local", "gateway"
 			}
 			want[5].Caller = "user"
 			require.Equal(t, want, calls)

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"holon/transport/contract"
 	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/encoding/plain"
 	"holon/transport/runtime/encoding/wiretype"
 )
 
@@ -38,6 +38,6 @@ func TestProtobufKeepsNilAndEmptyApart(t *testing.T) {
 
 func TestProtobufNeedsANamedPointer(t *testing.T) {
 	t.Parallel()
-	require.ErrorContains(t, contract.ValidatePlain("r", reflect.TypeFor[[]durationpb.Duration]()), "r: a protobuf message must not be copied: use *durationpb.Duration")
-	require.ErrorContains(t, contract.ValidatePlain("r", reflect.TypeFor[*struct{ *durationpb.Duration }]()), "r.Duration: a struct that embeds a protobuf message")
+	require.ErrorContains(t, plain.Validate("r", reflect.TypeFor[[]durationpb.Duration]()), "r: a protobuf message must not be copied: use *durationpb.Duration")
+	require.ErrorContains(t, plain.Validate("r", reflect.TypeFor[*struct{ *durationpb.Duration }]()), "r.Duration: a struct that embeds a protobuf message")
 }

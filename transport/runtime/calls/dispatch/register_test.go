@@ -109,7 +109,7 @@ func TestHandlerInfo(t *testing.T) {
 }
 
 // TestRegisterChecksRequestAndReplyTypes uses only two types, because each instantiation of Handle is slow to compile. The tests of
-// contract.ValidatePlain have the others.
+// plain.Validate have the others.
 func TestRegisterChecksRequestAndReplyTypes(t *testing.T) {
 	t.Parallel()
 	type untyped struct{ V any }

@@ -24,6 +24,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/encoding/plain"
 	"holon/transport/runtime/encoding/wiretype"
 )
 
@@ -211,7 +212,7 @@ func TestGeneratedValuesArriveWhole(t *testing.T) {
 	require.NoError(t, err)
 	rapid.Check(t, func(t *rapid.T) {
 		of := drawType(t, 4, new(int))
-		require.NoError(t, contract.ValidatePlain("", of))
+		require.NoError(t, plain.Validate("", of))
 		require.Empty(t, wiretype.Losses(contract.Contract{Methods: []contract.Described{methodOfType{of}}}), of)
 		codec, sent := wiretype.ForCBOR(of), drawValue(t, of).Addr().Interface()
 		decoded := func(unmarshal func([]byte, any) error, data []byte) any {

@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/callhash"
 )
 
@@ -71,14 +72,14 @@ type Facts struct {
 	FirstOfRoute uint64
 }
 
-// Of returns the scope that was passed to contract.WithKeyScope. Without one, it returns a new scope for background work, or else nil. The
+// Of returns the scope that was passed to callctx.WithKeyScope. Without one, it returns a new scope for background work, or else nil. The
 // time of an event that is being handled is part of its ID.
 func Of(ctx context.Context) *Scope {
-	if s, _ := contract.KeyScopeOf(ctx).(*Scope); s != nil || !contract.IsBackground(ctx) {
+	if s, _ := callctx.KeyScopeOf(ctx).(*Scope); s != nil || !callctx.IsBackground(ctx) {
 		return s
 	}
 	s := &Scope{IsBackground: true}
-	if id, err := uuid.Parse(contract.CauseOf(ctx)); err == nil && id.Version() == 7 {
+	if id, err := uuid.Parse(callctx.CauseOf(ctx)); err == nil && id.Version() == 7 {
 		s.EventTime, _ = id.Time().UnixTime()
 	}
 	return s
@@ -100,7 +101,7 @@ func (s *Scope) Source() Source {
 
 // InJob reports whether ctx belongs to a job, or to a method that a job has called.
 func InJob(ctx context.Context) bool {
-	s, _ := contract.KeyScopeOf(ctx).(*Scope)
+	s, _ := callctx.KeyScopeOf(ctx).(*Scope)
 	return s != nil && s.EventTime != 0
 }
 

@@ -29,7 +29,7 @@ type Envelope struct {
 	Cause string
 	// Attributes are those of a message from an external system.
 	Attributes Attributes
-	// Values are the publisher's context values, as contract.EncodedValuesOf returns them.
+	// Values are the publisher's context values, as callctx.EncodedValuesOf returns them.
 	Values string
 	// SourceID is the id of the timer or the staged row that has become the event. If a restore brings that back, the second event has
 	// a new id, but the same SourceID.

@@ -19,6 +19,7 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery/bus"
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
@@ -211,7 +212,7 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 		return err
 	}
 	ctx, span := h.startSpan(model.ContextOf(ctx, e), e)
-	ctx = contract.WithCause(jobs.WithAttemptOf(ctx, m.Metadata), e.ID)
+	ctx = callctx.WithCause(jobs.WithAttemptOf(ctx, m.Metadata), e.ID)
 	ran, err := h.dispatch(ctx, e, replay, m)
 	if errors.Is(err, jobs.ErrRunning) {
 		span.SetAttributes(attribute.Bool("holon.running", true))
@@ -327,7 +328,7 @@ func (h *subscriberHandler) runWithSuccessors(ctx context.Context, call *queuedH
 			break
 		}
 		e.RemovedFields = h.removedFields(e, m)
-		ctx := contract.WithCause(model.ContextOf(ctx, e), e.ID)
+		ctx := callctx.WithCause(model.ContextOf(ctx, e), e.ID)
 		startSpan := sync.OnceValues(func() (context.Context, trace.Span) { return h.startSpan(ctx, e) })
 		next := h.writer.newCall(ctx, h.receiptFor(e, replay), func(ctx context.Context) (err error) {
 			defer model.RecoverPanic(&err)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
@@ -244,7 +244,7 @@ var errRolledBack = errors.New("rolled back by events.Repeat")
 func attemptAndRollBack(ctx context.Context, w *jobWork, e *model.Event, handler Handler) error {
 	if handler.Prepare != nil {
 		scope := &keyscope.Scope{Facts: cmp.Or(keyscope.Of(ctx), new(keyscope.Scope)).Facts, IsBackground: true, IsRepeated: true}
-		if err := w.callPrepareFunc(contract.WithKeyScope(ctx, scope), e, handler); err != nil {
+		if err := w.callPrepareFunc(callctx.WithKeyScope(ctx, scope), e, handler); err != nil {
 			return err
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/failedcall"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/runtime/delivery/jobs"
@@ -86,7 +86,7 @@ func (w *jobWork) callPrepareFunc(ctx context.Context, e *model.Event, handler H
 	if scope != nil {
 		scope.Origin = keyscope.Hash(w.owner.subscriber.Name + " " + e.ID)
 	}
-	limited, nameFailedCall := failedcall.Track(contract.WithKeyScope(limited, scope)) // each run may use its keys once
+	limited, nameFailedCall := failedcall.Track(callctx.WithKeyScope(limited, scope)) // each run may use its keys once
 	w.prepareCtx.Store(&limited)
 	defer w.prepareCtx.Store(nil)
 	liftLimit := func() context.Context {

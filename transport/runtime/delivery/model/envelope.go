@@ -5,7 +5,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery/codec"
 )
 
@@ -41,15 +41,15 @@ func EncodeAttributes(attributes map[string]string) codec.Attributes {
 func EnvelopeOfContext(ctx context.Context) Envelope {
 	return Envelope{
 		Trace:  Traceparent(trace.SpanContextFromContext(ctx)),
-		Cause:  contract.CauseOf(ctx),
-		Values: contract.EncodedValuesOf(ctx),
+		Cause:  callctx.CauseOf(ctx),
+		Values: callctx.EncodedValuesOf(ctx),
 	}
 }
 
 // ContextOf returns a context with the trace and the context values of the event's publisher.
 func ContextOf(ctx context.Context, e *Event) context.Context {
 	envelope := EnvelopeOf(e)
-	return contract.WithEncodedValues(WithTrace(ctx, envelope.Trace), envelope.Values)
+	return callctx.WithEncodedValues(WithTrace(ctx, envelope.Trace), envelope.Values)
 }
 
 // SetEncodedValuesOfEvent replaces the context values of an event.

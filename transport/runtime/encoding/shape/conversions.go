@@ -10,7 +10,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/encoding/plain"
 )
 
 // Conversions describes the methods of a type T that have the form ConvertFrom…(earlier) T.
@@ -89,7 +89,7 @@ func isConversionTo(t reflect.Type, m reflect.Method) bool {
 	return isPlain(m.Type.In(1)) || !isPlain(t)
 }
 
-func isPlain(t reflect.Type) bool { return contract.ValidatePlain("", t) == nil }
+func isPlain(t reflect.Type) bool { return plain.Validate("", t) == nil }
 
 func convert(m reflect.Method, earlier reflect.Value) reflect.Value {
 	return m.Func.Call([]reflect.Value{reflect.New(m.Type.In(0).Elem()), earlier})[0]

@@ -12,6 +12,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/encoding/plain"
 	"holon/transport/runtime/encoding/shape"
 	"holon/transport/runtime/encoding/wiretype"
 )
@@ -56,7 +57,7 @@ func TestMovedFieldsChangeNoPayload(t *testing.T) {
 		new(struct{ *VisitParts }),
 	} {
 		visit := reflect.TypeOf(moved).Elem()
-		require.NoError(t, contract.ValidatePlain("visit", visit))
+		require.NoError(t, plain.Validate("visit", visit))
 		for _, e := range []shape.Encoding{shape.JSON, shape.CBOR} {
 			require.Zero(t, shape.Compare(e.FieldsOf(reflect.TypeOf(flat)), e.FieldsOf(visit)), visit)
 			require.Zero(t, shape.Compare(e.FieldsOf(visit), e.FieldsOf(reflect.TypeOf(flat))), visit)

@@ -21,6 +21,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/runtime/encoding/fields"
+	"holon/transport/runtime/encoding/plain"
 	"holon/transport/runtime/encoding/wiretype"
 )
 
@@ -106,11 +107,11 @@ func (w typeWalker) add(f Fields, path string, t reflect.Type) {
 		w.add(f, path, t.Elem())
 	case t == reflect.TypeFor[time.Time]():
 		f[path] = timestamp
-	case contract.EncodesAsText(t):
+	case plain.EncodesAsText(t):
 		f[path] = text
-	case contract.IsProtobuf(t) && w.encoding == JSON:
+	case plain.IsProtobuf(t) && w.encoding == JSON:
 		addProtobuf(f, path, reflect.New(t).Interface().(protoreflect.ProtoMessage).ProtoReflect().Descriptor(), nil)
-	case contract.IsProtobuf(t), w.encoding.usesMethodsOf(t), wiretype.HoldsBytes(t):
+	case plain.IsProtobuf(t), w.encoding.usesMethodsOf(t), wiretype.HoldsBytes(t):
 		f[path] = opaque
 	case kind == reflect.Slice, kind == reflect.Array:
 		f[path] = list

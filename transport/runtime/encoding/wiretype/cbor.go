@@ -11,7 +11,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/encoding/plain"
 )
 
 // maxNesting is far above the needs of a contract, and protects the stack. The size of a message limits the number of its elements.
@@ -80,9 +80,9 @@ func (c CBOR) UnmarshalKnownFields(data []byte, to any) error {
 // nodes of earlier releases send and expect as numbers.
 var receivingRule = rule{forType: func(t reflect.Type) (Converter, bool) {
 	switch {
-	case contract.EncodesAsText(t):
+	case plain.EncodesAsText(t):
 		return Converter{reflect.TypeFor[*string](), encodeText, decodeText}, true
-	case contract.IsProtobuf(t):
+	case plain.IsProtobuf(t):
 		return protobufAsBytes, true
 	default: // the library reads such a type from its bytes or from its fields
 		return unchanged(t), hasBinaryMethods(t)
@@ -119,7 +119,7 @@ func IsBinary(t reflect.Type) bool {
 	if !hasBinaryMethods(t) {
 		return false
 	}
-	if HoldsBytes(t) || contract.ValidatePlain("", t) != nil {
+	if HoldsBytes(t) || plain.Validate("", t) != nil {
 		return true // the decoder passes any bytes to UnmarshalBinary
 	}
 	byFields := CBOR{sending: new(sendingRule().converterWithoutMethods(t))}

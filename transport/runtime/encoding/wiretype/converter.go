@@ -10,8 +10,8 @@ import (
 	"reflect"
 	"time"
 
-	"holon/transport/contract"
 	"holon/transport/runtime/encoding/fields"
+	"holon/transport/runtime/encoding/plain"
 )
 
 // Converter converts the values of one type to and from their wire type.
@@ -57,10 +57,10 @@ var timeType = reflect.TypeFor[time.Time]()
 func has[I any](t reflect.Type) bool { return reflect.PointerTo(t).Implements(reflect.TypeFor[I]()) }
 
 // isOpaque reports whether only the methods of t can read and write its values.
-func isOpaque(t reflect.Type) bool { return contract.EncodesAsText(t) || contract.IsProtobuf(t) }
+func isOpaque(t reflect.Type) bool { return plain.EncodesAsText(t) || plain.IsProtobuf(t) }
 
 func newConverter(t reflect.Type, r rule) *Converter {
-	if t == nil || contract.ValidatePlain("", t) != nil {
+	if t == nil || plain.Validate("", t) != nil {
 		return nil
 	}
 	if c := r.converterForType(t); c.wireType != t {

@@ -5,8 +5,8 @@ import (
 	"reflect"
 	"sync"
 
-	"holon/transport/contract"
 	"holon/transport/runtime/encoding/fields"
+	"holon/transport/runtime/encoding/plain"
 )
 
 // jsonByType caches the results of ForJSON.
@@ -20,11 +20,11 @@ func ForJSON(t reflect.Type) *Converter {
 	}
 	hasProtobuf := false
 	c := newConverter(t, rule{forType: func(t reflect.Type) (Converter, bool) {
-		if contract.IsProtobuf(t) {
+		if plain.IsProtobuf(t) {
 			hasProtobuf = true
 			return protobufAsJSON, true
 		}
-		return unchanged(t), contract.EncodesAsText(t) || fields.MarshalsJSON(reflect.PointerTo(t))
+		return unchanged(t), plain.EncodesAsText(t) || fields.MarshalsJSON(reflect.PointerTo(t))
 	}})
 	if !hasProtobuf {
 		c = nil

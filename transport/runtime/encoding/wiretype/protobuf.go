@@ -17,7 +17,7 @@ var (
 )
 
 // protobufConverter returns a converter between a message's struct and its encoding, which has the type Wire. The struct is always
-// addressable, because contract.ValidatePlain allows it only behind a pointer.
+// addressable, because plain.Validate allows it only behind a pointer.
 func protobufConverter[Wire ~[]byte](marshal func(proto.Message) ([]byte, error), unmarshal func([]byte, proto.Message) error) Converter {
 	return Converter{
 		wireType: reflect.TypeFor[Wire](),

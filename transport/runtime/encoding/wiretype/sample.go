@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"time"
 
-	"holon/transport/contract"
 	"holon/transport/runtime/encoding/fields"
+	"holon/transport/runtime/encoding/plain"
 )
 
 // sampleKind says how much of a sample value is set.
@@ -29,8 +29,8 @@ var sampleTexts = []string{"1", "en", "EUR", "1.0.0", "2001-01-01", "1.0.0.0", "
 func sampleOf(t reflect.Type, kind sampleKind) reflect.Value {
 	v := reflect.New(t).Elem()
 	switch k := t.Kind(); {
-	case kind == zero, contract.IsProtobuf(t):
-	case contract.EncodesAsText(t):
+	case kind == zero, plain.IsProtobuf(t):
+	case plain.EncodesAsText(t):
 		for i := 0; i < len(sampleTexts) && unmarshalText(v, reflect.ValueOf(sampleTexts[i])) != nil; i++ {
 			v.SetZero()
 		}
@@ -103,7 +103,7 @@ func compare(sent, arrived reflect.Value) error {
 	case t == timeType:
 		isSame = sent.Interface().(time.Time).Equal(arrived.Interface().(time.Time))
 	case isOpaque(t): // equal values may differ inside
-		isSame = sent.IsZero() || !arrived.IsZero() || contract.IsProtobuf(t)
+		isSame = sent.IsZero() || !arrived.IsZero() || plain.IsProtobuf(t)
 	case t.Kind() == reflect.Struct:
 		for _, f := range partsOf(t) {
 			if err := compare(sent.FieldByIndex(f.Index), arrived.FieldByIndex(f.Index)); err != nil {

@@ -15,16 +15,17 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/runtime/encoding/fields"
+	"holon/transport/runtime/encoding/plain"
 )
 
 // These maps are true for each type that has arrived whole, because many methods share a type, and tests start a module many times.
 var wholeInCalls, wholeInEvents sync.Map
 
 // Losses sends samples of a contract's requests, replies and events through their encodings, and describes each field that does not
-// arrive whole. It skips the types that contract.ValidatePlain refuses.
+// arrive whole. It skips the types that plain.Validate refuses.
 func Losses(c contract.Contract) (losses []string) {
 	try := func(tr trial, whole *sync.Map, path string, t reflect.Type) {
-		if isWhole, _ := whole.Load(t); isWhole != true && contract.ValidatePlain("", t) == nil {
+		if isWhole, _ := whole.Load(t); isWhole != true && plain.Validate("", t) == nil {
 			found := tr.losses(path, t)
 			whole.Store(t, found == nil)
 			losses = append(losses, found...)

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/peers/trust"
 )
 
@@ -96,7 +97,7 @@ func SetPrincipal(h http.Header, principal contract.Principal) {
 
 // SetValues writes the values of contract.ContextValue into the headers of a request for a handler module.
 func SetValues(ctx context.Context, h http.Header) {
-	if values := contract.EncodedValuesOf(ctx); values != "" {
+	if values := callctx.EncodedValuesOf(ctx); values != "" {
 		h.Set(headerValues, values)
 	}
 }

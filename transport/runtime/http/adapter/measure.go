@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/calltree"
 )
 
@@ -22,12 +23,12 @@ const (
 )
 
 // RecordCall records that the gateway passes r to a module's http.Handler, as one entry in the trace of r's calls. It does nothing
-// unless nested calls are being recorded; see contract.Journal.Measured.
+// unless nested calls are being recorded; see callctx.Journal.Measured.
 //
 // The gateway calls the returned function, end, when the response begins. If there was no response, the gateway passes status 0 and no
 // header. Only the first call of end has an effect.
 func RecordCall(r *http.Request, module string) (end func(remote bool, httpStatus int, response http.Header)) {
-	journal := contract.JournalOf(r.Context())
+	journal := callctx.JournalOf(r.Context())
 	if !journal.Measured() {
 		return func(bool, int, http.Header) {}
 	}
@@ -41,8 +42,8 @@ func RecordCall(r *http.Request, module string) (end func(remote bool, httpStatu
 		if ended.Swap(true) {
 			return
 		}
-		b := contract.Branch{
-			Call:        contract.Call{Method: module + ".http", Place: "local", Took: time.Since(started), Code: "ok", Caller: contract.Gateway},
+		b := callctx.Branch{
+			Call:        callctx.Call{Method: module + ".http", Place: "local", Took: time.Since(started), Code: "ok", Caller: string(contract.Gateway)},
 			Unavailable: httpStatus >= http.StatusBadGateway && httpStatus <= http.StatusGatewayTimeout,
 		}
 		switch {

@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/http/httpchain"
 	"holon/transport/runtime/peers/trust"
@@ -65,7 +66,7 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		defer context.AfterFunc(ctx, w.closeHijackedConn)()
 	}
 	ctx = a.withPrincipal(ctx, r)
-	ctx = contract.WithEncodedValues(ctx, r.Header.Get(headerValues))
+	ctx = callctx.WithEncodedValues(ctx, r.Header.Get(headerValues))
 	r.Header.Del(headerValues)
 	r.Header.Del(headerStreaming)
 	ctx, span := a.startTrace(ctx, h, r, sent)

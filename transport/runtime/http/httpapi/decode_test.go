@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/encoding/plain"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
@@ -254,7 +255,7 @@ func TestPatchTellsNullFromAbsent(t *testing.T) {
 		`{"tags":["a","b"]}`: "body.tags: expected array length <= 1",
 	})
 	require.JSONEq(t, `{"type":["string","null"],"format":"date"}`, e.inDocument(t, "components", "schemas", "BooksPatch", "properties", "due"))
-	require.NoError(t, contract.ValidatePlain("patch", reflect.TypeFor[patch]()))
+	require.NoError(t, plain.Validate("patch", reflect.TypeFor[patch]()))
 
 	var fromEvent patch
 	require.NoError(t, json.Unmarshal([]byte(`{"title":"a","due":null}`), &fromEvent))

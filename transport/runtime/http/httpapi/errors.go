@@ -16,7 +16,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/grpcwire"
 	"holon/transport/runtime/http/httpchain"
 	"holon/transport/runtime/http/jsonbody"
@@ -51,7 +51,7 @@ func WriteRefusal(w http.ResponseWriter, r *http.Request, httpStatus int, code, 
 // writeProblem sends an error response directly, without huma. It also stores the error's code and reason for the list of recent
 // failed requests. A call by gRPC, gRPC-Web or Connect gets the error in its own protocol.
 func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
-	contract.JournalOf(r.Context()).Fail(p.Code)
+	callctx.JournalOf(r.Context()).Fail(p.Code)
 	switch state := requestStateOf(w); {
 	case p.denialReason != "":
 		state.denialCode, state.reason = p.Code, p.denialReason
@@ -92,7 +92,7 @@ func (ew errorWriter) logAndConvertToProblem(ctx context.Context, err error) *Pr
 		ew.log.ErrorContext(tracedetail.AsCause(ctx), "request failed", "err", cause)
 	}
 	if isErrorStatus(p.Status) {
-		contract.JournalOf(ctx).Fail(p.Code) // huma writes this problem, so writeProblem does not record it
+		callctx.JournalOf(ctx).Fail(p.Code) // huma writes this problem, so writeProblem does not record it
 	}
 	return p
 }

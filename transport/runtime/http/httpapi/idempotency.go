@@ -12,6 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/status"
 )
@@ -100,7 +101,7 @@ func (ch *routeChain) addKeyScope(c huma.Context, next func(huma.Context)) {
 		}
 	}
 	facts := keyscope.Facts{Fingerprint: keyscope.Hash(state.once.Fingerprint), HTTP: keyscope.Hash(parts.Encode())}
-	next(huma.WithContext(c, contract.WithKeyScope(c.Context(), &keyscope.Scope{Facts: facts, IsRoute: true})))
+	next(huma.WithContext(c, callctx.WithKeyScope(c.Context(), &keyscope.Scope{Facts: facts, IsRoute: true})))
 }
 
 // keyOwner identifies the sender of an idempotency key, even on a route that ignores tokens. A refused token stands for its user.

@@ -19,7 +19,7 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 	"golang.org/x/time/rate"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/routestats"
 	"holon/transport/runtime/tracedetail"
 )
@@ -61,10 +61,10 @@ func (o *requestObserver) beginRequest(w *response, r *http.Request) context.Con
 	state.hostRequestID = header[RequestIDHeader]
 	header["X-Content-Type-Options"], header[RequestIDHeader] = values[:1:1], values[1:]
 	ctx := o.startTrace(state, r)
-	if given := contract.JournalOf(ctx); given.Measured() { // a test has supplied its own journal
+	if given := callctx.JournalOf(ctx); given.Measured() { // a test has supplied its own journal
 		state.journal = given
 	} else if o.recorder != nil {
-		ctx, state.journal = contract.WithJournal(ctx, state.start)
+		ctx, state.journal = callctx.WithJournal(ctx, state.start)
 	}
 	return ctx
 }

@@ -11,7 +11,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // A Recorder keeps requests for 15 minutes. It keeps at most 200 each of server failures, client failures, slow requests and refused
@@ -62,8 +62,8 @@ type Request struct {
 	// Tenant is the ID of the tenant that the request had after the middleware of a module with tenants.
 	Tenant string `json:"tenant,omitempty"`
 	// Calls are the calls to modules, in the order in which they ended. MoreCalls counts the further calls that were not kept.
-	Calls     []contract.Call `json:"calls,omitempty"`
-	MoreCalls int             `json:"more_calls,omitempty"`
+	Calls     []callctx.Call `json:"calls,omitempty"`
+	MoreCalls int            `json:"more_calls,omitempty"`
 }
 
 // Recorder keeps the failed, slow and refused requests of the last minutes in memory, for operators. Each kind has its own buffer.

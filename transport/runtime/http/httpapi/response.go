@@ -13,7 +13,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/binding"
 	"holon/transport/runtime/http/httpserver"
 	"holon/transport/runtime/http/routestats"
@@ -235,7 +235,7 @@ type requestState struct {
 	grpc       grpcResult
 	// journal lists the request's calls to modules, and is nil unless Params.Recorder is set. span is the request's trace span, and is
 	// nil unless the trace is recorded.
-	journal *contract.Journal
+	journal *callctx.Journal
 	span    trace.Span
 	// log is the API's logger, for WriteProblem.
 	log *slog.Logger

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
@@ -18,7 +18,7 @@ func withRecorder(p *httpapi.Params) { p.Recorder = httpapi.NewRecorder(0) }
 
 func recordCalls(ctx context.Context, n int) {
 	for range n {
-		contract.JournalOf(ctx).AddCall(time.Now(), contract.Call{Method: "user.get"})
+		callctx.JournalOf(ctx).AddCall(time.Now(), callctx.Call{Method: "user.get"})
 	}
 }
 
@@ -32,7 +32,7 @@ func TestRouteMeasuresAtARateAndKeepsTheLatest(t *testing.T) {
 				Calls int `query:"calls"`
 			},
 			) (*struct{}, error) {
-				if contract.JournalOf(ctx).Measured() {
+				if callctx.JournalOf(ctx).Measured() {
 					measured++
 				}
 				recordCalls(ctx, in.Calls)
@@ -74,7 +74,7 @@ func TestQuickRouteWithManyCallsMeasuresFew(t *testing.T) {
 		measured := 0
 		e := newTestAPI(t, func(a *web.API) {
 			web.Add(a, public("GET", "/books"), func(ctx context.Context, _ *struct{}) (*struct{}, error) {
-				if contract.JournalOf(ctx).Measured() {
+				if callctx.JournalOf(ctx).Measured() {
 					measured++
 				}
 				recordCalls(ctx, 10)
@@ -109,7 +109,7 @@ func TestStreamIsMeasuredUntilItBegins(t *testing.T) {
 				return func(*web.Stream) {
 					<-time.After(time.Hour)
 					recordCalls(ctx, 9)
-					require.False(t, contract.JournalOf(ctx).Measured(), "the stream's calls do not pay for the meter")
+					require.False(t, callctx.JournalOf(ctx).Measured(), "the stream's calls do not pay for the meter")
 				}, nil
 			})
 		}, withRecorder, func(p *httpapi.Params) {

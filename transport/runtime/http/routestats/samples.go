@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/calltree"
 	"holon/transport/runtime/http/httpserver"
 )
@@ -25,7 +25,7 @@ type Sample struct {
 	Status int       `json:"status"`
 	// Took excludes the time in which the client sent the body and read the response. For a stream, it ends when the stream begins.
 	Took time.Duration `json:"took_ns"`
-	Tree contract.Tree `json:"tree"`
+	Tree callctx.Tree  `json:"tree"`
 }
 
 // RouteSamples holds the latest samples of one route and method.
@@ -83,7 +83,7 @@ func (s *sampleSet) canSkipCallSites() bool {
 }
 
 // hasSiblingCalls reports whether any handler in the tree has made more than one call.
-func hasSiblingCalls(t contract.Tree) bool {
+func hasSiblingCalls(t callctx.Tree) bool {
 	return len(t.Calls) > 1 || len(t.Calls) == 1 && hasSiblingCalls(t.Calls[0].Inside)
 }
 
@@ -130,7 +130,7 @@ type Sampling struct {
 	samples  *sampleSet
 	module   string
 	start    time.Time
-	journal  *contract.Journal
+	journal  *callctx.Journal
 	exchange *httpserver.Exchange
 	// mayStream is true if the response may be a long-lived stream. The measurement then ends when a successful response begins.
 	mayStream bool
@@ -167,7 +167,7 @@ func (s *Sampling) End(httpStatus int) {
 
 // StartSampling begins to sample a request, whose calls to modules are collected in journal. It returns nil if journal is nil, or if
 // the route has taken enough samples for now.
-func (r *Route) StartSampling(ctx context.Context, journal *contract.Journal, start time.Time, module string, mayStream bool) *Sampling {
+func (r *Route) StartSampling(ctx context.Context, journal *callctx.Journal, start time.Time, module string, mayStream bool) *Sampling {
 	if journal == nil || !r.samples.sampler.ShouldSample(start) && !journal.Measured() {
 		return nil
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/calltree"
 	"holon/transport/runtime/peers/wire"
 	"holon/transport/runtime/testkit/formatstest"
@@ -42,8 +42,8 @@ func TestReportComesWithEveryKindOfResponse(t *testing.T) {
 	}
 }
 
-func readReport(report []byte) contract.Branch {
-	b := contract.Branch{Call: contract.Call{Took: time.Second}}
+func readReport(report []byte) callctx.Branch {
+	b := callctx.Branch{Call: callctx.Call{Took: time.Second}}
 	calltree.ApplyReport(&b, report)
 	return b
 }
@@ -55,9 +55,9 @@ func TestFirstReport(t *testing.T) {
 	kind, id, report, err := wire.NewReader(bytes.NewReader(kept["report"])).Next()
 	require.NoError(t, err)
 	require.Equal(t, []any{wire.Kind(129), uint64(1)}, []any{kind, id})
-	require.Equal(t, contract.Branch{Call: contract.Call{Took: time.Second}, Served: 900, Inside: contract.Tree{More: 2, Calls: []contract.Branch{{
-		Call: contract.Call{Method: "user.get", Place: "remote", Start: 100, Took: 500, Code: "busy", Caller: "order"},
-		Site: "place.go:7", Goroutine: 9, Served: 300, Unavailable: true, Unseen: true, Again: 2, Inside: contract.Tree{More: 1},
+	require.Equal(t, callctx.Branch{Call: callctx.Call{Took: time.Second}, Served: 900, Inside: callctx.Tree{More: 2, Calls: []callctx.Branch{{
+		Call: callctx.Call{Method: "user.get", Place: "remote", Start: 100, Took: 500, Code: "busy", Caller: "order"},
+		Site: "place.go:7", Goroutine: 9, Served: 300, Unavailable: true, Unseen: true, Again: 2, Inside: callctx.Tree{More: 1},
 	}}}}, readReport(report))
 
 	peer := rawDialWithHandshake(t, start(t, func(_ context.Context, r *wire.Request, _ *bytes.Buffer) error {
@@ -90,12 +90,12 @@ func TestInvalidReportCountsAsNone(t *testing.T) {
 		"reversed text":     encode(fields{"code": "\u202eko"}),
 		"long text":         encode(fields{"method": strings.Repeat("x", 2000)}),
 	} {
-		require.Equal(t, contract.Branch{Call: contract.Call{Took: time.Second}, Served: time.Second, Unseen: true}, readReport(report), name)
+		require.Equal(t, callctx.Branch{Call: callctx.Call{Took: time.Second}, Served: time.Second, Unseen: true}, readReport(report), name)
 	}
 }
 
 func FuzzReport(f *testing.F) {
-	for _, tree := range []contract.Tree{{}, {More: 3, Calls: []contract.Branch{{Again: 3, Inside: contract.Tree{Calls: make([]contract.Branch, 2)}}}}} {
+	for _, tree := range []callctx.Tree{{}, {More: 3, Calls: []callctx.Branch{{Again: 3, Inside: callctx.Tree{Calls: make([]callctx.Branch, 2)}}}}} {
 		report, err := cbor.Marshal(tree)
 		require.NoError(f, err)
 		f.Add(append([]byte{5}, report...))
@@ -103,7 +103,7 @@ func FuzzReport(f *testing.F) {
 	f.Fuzz(func(t *testing.T, report []byte) {
 		b := readReport(report)
 		require.True(t, b.Served >= 0 && b.Served <= b.Took, "served for %s", b.Served)
-		_, journal := contract.WithJournal(t.Context(), time.Now())
+		_, journal := callctx.WithJournal(t.Context(), time.Now())
 		journal.Measure()
 		journal.Add(time.Now(), b)
 		tree := journal.End()

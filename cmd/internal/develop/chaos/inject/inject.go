@@ -22,6 +22,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
 )
@@ -145,7 +146,7 @@ func repeatCalls(methods []string) endpoint.Middleware {
 			if err != nil || time.Since(began) > maxRepeatedCallDuration || !slices.Contains(methods, rpc.CallOf(ctx).Method) {
 				return first, err
 			}
-			unmetered, _ := contract.WithJournal(ctx, began) // otherwise the meter would count the method's own calls twice
+			unmetered, _ := callctx.WithJournal(ctx, began) // otherwise the meter would count the method's own calls twice
 			second, err := next(unmetered, request)
 			if err != nil && slices.Contains(harmlessCodes, status.CodeOf(err)) {
 				return first, nil

@@ -14,7 +14,7 @@ import (
 
 	"holon/modules/runtime/db/sqltrace"
 	"holon/modules/runtime/db/writeflag"
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // TxOptions are the options of [Session.Begin].
@@ -333,7 +333,7 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, wait
 	}
 	steps := make([]*pipelineStep, len(statements), len(statements)+2)
 	for i, l := range statements {
-		if steps[i], err = s.newPipelineStep(contract.WithEncodedValues(ctx, l.Values), l.SQL, l.Args); err != nil {
+		if steps[i], err = s.newPipelineStep(callctx.WithEncodedValues(ctx, l.Values), l.SQL, l.Args); err != nil {
 			return false, err
 		}
 		steps[i].onRow, t.changedRows = l.Row, t.changedRows || l.Proof != "" // a statement with a proof inserts a row

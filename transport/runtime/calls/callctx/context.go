@@ -1,4 +1,4 @@
-package contract
+package callctx
 
 import "context"
 
@@ -12,7 +12,8 @@ type requestValuesContext struct {
 
 // requestValues holds the values that holon keeps in a context.
 type requestValues struct {
-	principal Principal
+	// principal points to a contract.Principal, or is nil.
+	principal any
 	tx        any
 	cause     string
 	journal   *Journal
@@ -57,18 +58,28 @@ func CallState(ctx context.Context) (inTransaction, caused bool, journal *Journa
 	return s.tx != nil, s.cause != "" || s.isBackground || s.keyScope != nil, s.journal
 }
 
-// WithPrincipal returns a context in which work is done on behalf of the user p. Modules on other nodes accept p only if it is the
-// unchanged result of [PrincipalOf] for an incoming request, because they require a gateway's signature. So does --strict.
-func WithPrincipal(ctx context.Context, p Principal) context.Context {
-	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
-	s.principal = p
-	return s
+// principalContext is a context that embeds its user, so that the two need only one allocation.
+type principalContext[P any] struct {
+	requestValuesContext
+	user P
 }
 
-// PrincipalOf returns the user on whose behalf the context's request is made. For an anonymous request it returns the zero Principal.
-func PrincipalOf(ctx context.Context) Principal { return requestValuesOf(ctx).principal }
+// WithUser returns a context with the user p. P is contract.Principal, whose package imports this one.
+func WithUser[P any](ctx context.Context, p P) context.Context {
+	c := &principalContext[P]{requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}, p}
+	c.principal = &c.user
+	return &c.requestValuesContext
+}
 
-// WithinTransaction marks a context as belonging to an open transaction. Only holon itself calls it. tx identifies the transaction to
+// UserOf returns the user that was passed to [WithUser], or the zero P.
+func UserOf[P any](ctx context.Context) (p P) {
+	if user := requestValuesOf(ctx).principal; user != nil {
+		return *user.(*P)
+	}
+	return p
+}
+
+// WithinTransaction marks a context as belonging to an open transaction. tx identifies the transaction to
 // the code that began it, and must not be nil.
 //
 // Calls to other modules with such a context are rejected. A transaction that waited for another module would block all work that
@@ -85,7 +96,7 @@ func TransactionOf(ctx context.Context) any { return requestValuesOf(ctx).tx }
 // InTransaction reports whether ctx belongs to an open transaction.
 func InTransaction(ctx context.Context) bool { return TransactionOf(ctx) != nil }
 
-// WithCause returns a context that records the id of the event that is being handled. Only holon itself calls it.
+// WithCause returns a context that records the id of the event that is being handled.
 func WithCause(ctx context.Context, event string) context.Context {
 	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
 	s.cause = event
@@ -96,8 +107,7 @@ func WithCause(ctx context.Context, event string) context.Context {
 // CauseOf returns the id of the event that has caused the context's work, or "" if no event has.
 func CauseOf(ctx context.Context) string { return requestValuesOf(ctx).cause }
 
-// InBackground marks the context of work that no request has started, such as a schedule. The context of an event needs no mark. Only
-// holon itself calls it.
+// InBackground marks the context of work that no request has started, such as a schedule. The context of an event needs no mark.
 func InBackground(ctx context.Context) context.Context {
 	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
 	s.isBackground = true
@@ -105,18 +115,32 @@ func InBackground(ctx context.Context) context.Context {
 	return s
 }
 
-// IsBackground reports whether ctx comes from [InBackground], or belongs to the handling of an event. Only holon itself calls it.
+// IsBackground reports whether ctx comes from [InBackground], or belongs to the handling of an event.
 func IsBackground(ctx context.Context) bool {
 	s := requestValuesOf(ctx)
 	return s.isBackground || s.cause != ""
 }
 
-// WithKeyScope returns a context that describes the work in which idempotency keys are used. Only holon itself calls it.
+// WithKeyScope returns a context that describes the work in which idempotency keys are used.
 func WithKeyScope(ctx context.Context, scope any) context.Context {
 	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
 	s.keyScope = scope
 	return s
 }
 
-// KeyScopeOf returns the value that was passed to [WithKeyScope], or nil. Only holon itself calls it.
+// KeyScopeOf returns the value that was passed to [WithKeyScope], or nil.
 func KeyScopeOf(ctx context.Context) any { return requestValuesOf(ctx).keyScope }
+
+// EncodedValuesOf returns all values of [ContextValue] in ctx, as a URL query of JSON texts. A name has a second entry if its value
+// has MayDiffer.
+func EncodedValuesOf(ctx context.Context) string { return requestValuesOf(ctx).declared }
+
+// WithEncodedValues returns a context whose values are exactly those in a result of [EncodedValuesOf].
+func WithEncodedValues(ctx context.Context, encoded string) context.Context {
+	if EncodedValuesOf(ctx) == encoded {
+		return ctx
+	}
+	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
+	s.declared = encoded
+	return s
+}

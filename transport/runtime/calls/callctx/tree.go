@@ -1,6 +1,9 @@
-package contract
+package callctx
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Tree holds the calls that a request or a method's handler has made, each with its nested calls. Copies of a Tree share memory, so do
 // not modify a Tree.
@@ -40,7 +43,10 @@ type Branch struct {
 }
 
 // Module returns the name of the module that owns the called method.
-func (b Branch) Module() string { return modulePrefix(b.Method) }
+func (b Branch) Module() string {
+	module, _, _ := strings.Cut(b.Method, ".")
+	return module
+}
 
 // WaitsFor reports whether the call b could begin only after the call earlier had ended. Both calls must be in the same Tree. Calls
 // from two goroutines that a handler has started count as parallel, even if they were too quick to overlap.

@@ -1,4 +1,4 @@
-package contract
+package plain
 
 import (
 	"encoding"
@@ -8,10 +8,11 @@ import (
 	"slices"
 	"time"
 
+	"holon/transport/contract"
 	"holon/transport/runtime/encoding/fields"
 )
 
-// ValidatePlain returns an error if t is not a plain type, because its values would lose data or change their meaning on another node.
+// Validate returns an error if t is not a plain type, because its values would lose data or change their meaning on another node.
 // The error names the offending field, as a path that begins with the given one.
 //
 // These types are plain:
@@ -22,7 +23,7 @@ import (
 //   - pointers, slices and arrays of plain types
 //   - maps of plain types whose keys are strings, integers, or types with those two methods
 //   - structs whose fields are all exported and plain
-func ValidatePlain(path string, t reflect.Type) error {
+func Validate(path string, t reflect.Type) error {
 	return serializableTypeChecker{allowText: true}.check(path, t)
 }
 
@@ -44,7 +45,7 @@ var (
 	textUnmarshaler = reflect.TypeFor[encoding.TextUnmarshaler]()
 )
 
-// serializableTypeChecker checks recursively that values of a type can be sent to another node without loss. [ValidatePlain] has the rules.
+// serializableTypeChecker checks recursively that values of a type can be sent to another node without loss. [Validate] has the rules.
 type serializableTypeChecker struct {
 	// allowText permits types with a MarshalText method, protobuf messages, and map keys that are not strings. The oldest releases
 	// support none of these. With allowText false, the checker therefore finds the types whose encoding must never change.
@@ -71,7 +72,7 @@ func (c serializableTypeChecker) check(path string, t reflect.Type) error {
 	case reflect.Map:
 		return errors.Join(c.checkMapKey(path, t.Key()), c.check(path, t.Elem()))
 	case reflect.Struct:
-		if t == reflect.TypeFor[time.Time]() || t == reflect.TypeFor[Principal]() { // its unexported signature is not sent as data
+		if t == reflect.TypeFor[time.Time]() || t == reflect.TypeFor[contract.Principal]() { // its unexported signature is not sent as data
 			return nil
 		}
 		return c.checkFields(path, t)

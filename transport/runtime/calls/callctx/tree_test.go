@@ -1,4 +1,4 @@
-package contract_test
+package callctx_test
 
 import (
 	"strconv"
@@ -7,37 +7,37 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 )
 
-func branch(method string, goroutine uint64, start, took time.Duration, inside ...contract.Branch) contract.Branch {
-	return contract.Branch{
-		Call: contract.Call{Method: method, Start: start, Took: took}, Served: took, Goroutine: goroutine, Inside: contract.Tree{Calls: inside},
+func branch(method string, goroutine uint64, start, took time.Duration, inside ...callctx.Branch) callctx.Branch {
+	return callctx.Branch{
+		Call: callctx.Call{Method: method, Start: start, Took: took}, Served: took, Goroutine: goroutine, Inside: callctx.Tree{Calls: inside},
 	}
 }
 
 func TestDepth(t *testing.T) {
 	t.Parallel()
-	path := func(goroutine uint64, start, took time.Duration, inside ...contract.Branch) contract.Branch {
+	path := func(goroutine uint64, start, took time.Duration, inside ...callctx.Branch) callctx.Branch {
 		return branch("user.get", goroutine, start, took, inside...)
 	}
 	for name, c := range map[string]struct {
-		calls []contract.Branch
+		calls []callctx.Branch
 		depth int
 	}{
 		"no call":                         {nil, 0},
-		"one after another":               {[]contract.Branch{path(0, 0, 1), path(0, 1, 1)}, 2},
-		"goroutines that did not overlap": {[]contract.Branch{path(7, 0, 1), path(8, 2, 1)}, 1},
-		"the handler beside a goroutine":  {[]contract.Branch{path(0, 0, 3), path(7, 1, 1)}, 1},
-		"before and after goroutines":     {[]contract.Branch{path(0, 0, 1), path(7, 1, 1), path(8, 2, 1), path(0, 3, 1)}, 3},
-		"the longest chain, not the last": {[]contract.Branch{path(7, 0, 1, path(0, 0, 1)), path(7, 1, 1), path(8, 2, 9)}, 3},
+		"one after another":               {[]callctx.Branch{path(0, 0, 1), path(0, 1, 1)}, 2},
+		"goroutines that did not overlap": {[]callctx.Branch{path(7, 0, 1), path(8, 2, 1)}, 1},
+		"the handler beside a goroutine":  {[]callctx.Branch{path(0, 0, 3), path(7, 1, 1)}, 1},
+		"before and after goroutines":     {[]callctx.Branch{path(0, 0, 1), path(7, 1, 1), path(8, 2, 1), path(0, 3, 1)}, 3},
+		"the longest chain, not the last": {[]callctx.Branch{path(7, 0, 1, path(0, 0, 1)), path(7, 1, 1), path(8, 2, 9)}, 3},
 	} {
-		require.Equal(t, c.depth, contract.Tree{Calls: c.calls}.Depth(), name)
+		require.Equal(t, c.depth, callctx.Tree{Calls: c.calls}.Depth(), name)
 	}
 }
 
-func measuredJournal(t *testing.T, began time.Time) *contract.Journal {
-	_, j := contract.WithJournal(t.Context(), began)
+func measuredJournal(t *testing.T, began time.Time) *callctx.Journal {
+	_, j := callctx.WithJournal(t.Context(), began)
 	j.Measure()
 	return j
 }
@@ -61,9 +61,9 @@ func TestMeasuredJournalIsBounded(t *testing.T) {
 	}
 	tree := j.End()
 	require.Len(t, tree.Calls, 256)
-	require.Equal(t, contract.Tree{More: 128}, tree.Calls[128].Inside)
+	require.Equal(t, callctx.Tree{More: 128}, tree.Calls[128].Inside)
 	require.Equal(t, 1000+129+1+200, tree.Count())
-	j.AddCall(now, contract.Call{Method: "mail.late"})
+	j.AddCall(now, callctx.Call{Method: "mail.late"})
 	require.Len(t, j.End().Calls, 256, "also after its end")
 	calls, more := j.Calls()
 	require.Equal(t, []int{32, tree.Count() + 1 - 32}, []int{len(calls), more})
@@ -80,7 +80,7 @@ func TestCallsOfATree(t *testing.T) {
 	far.Served = 80
 	j.Add(now.Add(10), far)
 	calls, _ := j.Calls()
-	require.Equal(t, []contract.Call{
+	require.Equal(t, []callctx.Call{
 		{Method: "user.get", Start: 25, Took: 10}, {Method: "mail.send", Start: 20, Took: 40}, {Method: "order.place", Start: 10, Took: 100},
 	}, calls)
 	require.Equal(t, "order.place", j.End().Calls[0].Method, "a tree has them as they began")

@@ -1,4 +1,4 @@
-package contract
+package callctx
 
 import (
 	"cmp"
@@ -30,10 +30,10 @@ type Call struct {
 	// Code is "ok" for a successful call. For a failed call it is the error's reason, or the name of its code if it has no reason.
 	Code string `json:"code"`
 	// Caller is the module that made the call.
-	Caller Caller `json:"caller,omitempty"`
+	Caller string `json:"caller,omitempty"`
 }
 
-// Journal records the calls to modules that one request makes, and the request's error code. Only holon itself uses this type.
+// Journal records the calls to modules that one request makes, and the request's error code.
 //
 // A Journal normally lists only the calls that this process makes. After [Journal.Measure] it also holds their nested calls on other
 // nodes. All methods work on a nil Journal, which records nothing.

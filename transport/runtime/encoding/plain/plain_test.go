@@ -1,4 +1,4 @@
-package contract_test
+package plain_test
 
 import (
 	"math/big"
@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/encoding/plain"
 )
 
 // These types cannot be written as literals in a table.
@@ -79,7 +80,7 @@ func TestTypesThatCannotCrossAreRefused(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			err := contract.ValidatePlain("m.asks request", row.of)
+			err := plain.Validate("m.asks request", row.of)
 			require.ErrorContains(t, err, "m.asks request")
 			require.ErrorContains(t, err, row.want)
 		})
@@ -116,7 +117,7 @@ func TestPlainTypesAreTaken(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			require.NoError(t, contract.ValidatePlain("m.asks request", of))
+			require.NoError(t, plain.Validate("m.asks request", of))
 		})
 	}
 }

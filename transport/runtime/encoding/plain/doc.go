@@ -1,0 +1,2 @@
+// Package plain says which types can cross to another node without loss.
+package plain
