@@ -118,9 +118,9 @@ RACE_ENV = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 RAPID_CHECKS=10 GOEXPERIMENT=n
 # The packages whose goroutines share the most state. The nodes of the system tests bring all others under the race detector.
 SHARED_STATE := $(SYSTEM) $(addprefix holon/, cluster modules cmd/internal/node/move \
   modules/storage $(addprefix modules/runtime/, work/eventlog messaging/watching deploy/migrate) \
-  $(addprefix modules/runtime/db/, enginetest pg pg/pgdriver sqlite write) \
+  $(addprefix modules/runtime/db/, enginetest moduledb pg pg/pgdriver sqlite write) \
   $(addprefix modules/gateway/internal/, auth limit proxy) $(addprefix modules/registry/internal/, core lease) \
-  $(addprefix transport/, events rpc web) $(addprefix transport/runtime/, peers/balance peers/wire wake))
+  transport/events $(addprefix transport/runtime/, calls/dispatch delivery http/httpapi peers/balance peers/wire wake))
 # Nodes with the race detector are too slow for the load of the system tests. The other packages mostly read files or copy rows.
 TOO_SLOW_FOR_RACE := $(SYSTEM) holon/docs holon/cmd/holon holon/cmd/internal/develop/scaffold% holon/cmd/internal/develop/generate \
   holon/modules/runtime/db/dbcopy
@@ -204,7 +204,7 @@ compat: build ## check the OpenAPI document against the latest release, and test
 	@$(call go_test,$(COMPAT),-count=1,$(IN_WORKSPACE) $(WITH_BINARY))
 
 # Package release is here because it tries migrations on a copy, which is built from the server's catalog.
-ON_NEWEST_POSTGRES := ./modules/storage/... $(addprefix ./modules/runtime/, backup db/... deploy/... work/eventlog) ./transport/runtime/delivery
+ON_NEWEST_POSTGRES := ./modules/storage/... $(addprefix ./modules/runtime/, backup db/... deploy/... work/...) ./transport/runtime/delivery
 WITH_NEWEST        := PATH="$(HOLON_TEST_NEWEST_POSTGRES):$$PATH"
 
 newest-postgres: $(NEWEST_INITDB) ## run the tests of storage and events on the newest PostgreSQL, from conda-forge
@@ -242,7 +242,7 @@ litestream:
 
 # Nothing that it compiles is run, so the compiler need not optimize.
 darwin:
-	GOOS=darwin $(GO) vet '-gcflags=all=-N -l -dwarf=false' ./modules/storage ./modules/runtime/db/sqlite ./cmd/...
+	GOOS=darwin $(GO) vet '-gcflags=all=-N -l -dwarf=false' ./modules/runtime/db/moduledb ./modules/runtime/db/sqlite ./cmd/...
 
 # The second build is in another folder, and has one more comment in every file, or it would come from the build cache. The templates,
 # the examples and the manual's code stay as they are, because the packages contain their text. The copy has no history, so neither build

@@ -44,10 +44,10 @@ func internalRule(name, mayImport, why string) importRule {
 	return r
 }
 
-// storageRule returns the rule for a layer below package storage. It must import neither that package nor those in mustNotImport.
+// storageRule returns the rule for a layer below package moduledb. It must import neither that package nor those in mustNotImport.
 // All names are relative to modules/runtime.
 func storageRule(name, mustNotImport, why string) importRule {
-	r := importRule{packages: modulesRuntime + name, neverDeep: []string{"holon/modules/storage"}, why: why}
+	r := importRule{packages: modulesRuntime + name, neverDeep: []string{modulesRuntime + "db/moduledb"}, why: why}
 	for _, other := range strings.Fields(mustNotImport) {
 		r.neverDeep = append(r.neverDeep, modulesRuntime+other)
 	}
@@ -61,10 +61,13 @@ var optionalModules = []string{"holon/modules/user/userfx", "holon/modules/user/
 	"holon/modules/registry/registryfx", "holon/modules/registry/internal/..."}
 
 var rules = []importRule{
-	{packages: "holon/transport/contract", onlyStdlib: true, except: []string{"holon/transport/status", "holon/transport/runtime/encoding/fields"},
-		why: "every contract imports it"},
+	{packages: "holon/transport/contract", onlyStdlib: true, why: "every contract imports it",
+		except: []string{"holon/transport/status", "holon/transport/runtime/encoding/fields", "holon/transport/runtime/calls/callctx"}},
+	{packages: "holon/transport/runtime/calls/callctx", onlyStdlib: true, why: "package contract imports it"},
+	{packages: "holon/transport/runtime/causes", onlyStdlib: true, why: "package status imports it"},
 	{packages: "holon/transport/runtime/encoding/fields", onlyStdlib: true, why: "package contract imports it"},
-	{packages: "holon/transport/status", onlyStdlib: true, except: []string{"connectrpc.com/connect", "google.golang.org/grpc/codes", "google.golang.org/grpc/status",
+	{packages: "holon/transport/status", onlyStdlib: true, except: []string{"holon/transport/runtime/causes",
+		"connectrpc.com/connect", "google.golang.org/grpc/codes", "google.golang.org/grpc/status",
 		"google.golang.org/genproto/googleapis/rpc/errdetails", "google.golang.org/protobuf/proto", "google.golang.org/protobuf/protoadapt"},
 		why: "every contract imports it, so it adds only the types by which grpc-go and connect-go recognize an error"},
 	{packages: "holon/transport/runtime/http/grpcwire", never: []string{"holon/..."}, why: "the gateway, web and adapter all import it"},
@@ -82,8 +85,8 @@ var rules = []importRule{
 		neverDeep: []string{"go.uber.org/fx", "github.com/go-kit/...", "github.com/ThreeDotsLabs/...",
 			"github.com/hashicorp/...", "database/sql", "modernc.org/...", "github.com/jackc/..."},
 		why: "authentication is read and tested without a transport or a database"},
-	{packages: "holon/modules/X/internal/api", never: []string{"holon/cluster", "holon/configs"}, why: "it gets what it needs from the fx package"},
-	{packages: "holon/modules/X/internal/store", never: []string{"holon/cluster", "holon/configs"}, why: "it gets what it needs from the fx package"},
+	{packages: "holon/modules/X/internal/api", never: []string{"holon/cluster", "holon/configs/..."}, why: "it gets what it needs from the fx package"},
+	{packages: "holon/modules/X/internal/store", never: []string{"holon/cluster", "holon/configs/..."}, why: "it gets what it needs from the fx package"},
 	{packages: "holon/modules/X/internal/...", never: []string{"go.uber.org/fx"}, why: "wiring belongs to the fx package"},
 	{packages: "holon/modules/X/Xfx", never: []string{"holon/cluster"}, exempt: []string{"holon/modules/registry/registryfx", "holon/modules/gateway/gatewayfx"},
 		why: "only the registry and the gateway look at the cluster"},
@@ -104,7 +107,7 @@ var rules = []importRule{
 	storageRule("deploy/migrate", "db/sqlite db/pg db/engine db/write", "a migration is judged by the same rules on both engines"),
 	storageRule("db/write", "db/sqlite db/pg db/engine deploy/migrate", "a write takes the same path to both engines"),
 	storageRule("db/store", "db/sqlite db/pg db/engine deploy/migrate db/write", "a data dir recognizes its database in the same way on both engines"),
-	{packages: "holon/transport/...", never: []string{"holon/modules/...", "holon/cluster/...", "holon/configs"},
+	{packages: "holon/transport/...", never: []string{"holon/modules/...", "holon/cluster/...", "holon/configs/..."},
 		why: "transport carries for modules, it does not know them"},
 	{packages: "holon/cluster/...", never: []string{"holon/modules/...", "holon/transport/..."},
 		except: []string{"holon/transport/contract", "holon/transport/status", "holon/transport/runtime/formats", "holon/transport/runtime/peers/trust", "holon/transport/runtime/wake"},
@@ -112,6 +115,8 @@ var rules = []importRule{
 	{packages: "holon/modules/...", never: []string{"holon/cmd/...", "holon/docs/..."}, why: "programs are made of modules, not the other way round"},
 	{packages: "holon/transport/...", never: []string{"holon/cmd/..."}, why: "transport carries for any program"},
 	{packages: "holon/cluster/...", never: []string{"holon/cmd/..."}, why: "the cluster knows nodes, not what they run"},
+	{packages: "holon/transport/runtime/...", never: []string{"holon/transport/events", "holon/transport/rpc", "holon/transport/web"},
+		why: "these packages are the authors' view of the workings, and so import them"},
 	{packages: "holon/transport/runtime/delivery/codec", onlyStdlib: true, why: "it knows bytes, and nothing else"},
 	{packages: "holon/transport/...", never: []string{"holon/transport/runtime/delivery/codec"}, exempt: []string{"holon/transport/runtime/delivery/model"},
 		why: "package model converts the released formats, and all other code uses typed values"},
@@ -154,7 +159,8 @@ var rules = []importRule{
 	internalRule("process/nodetest", "process", "it runs any program and release, and nested modules import it"),
 	internalRule("develop/...", "admin develop/... process/... program settings terminal/...", "these tools see nodes from outside, as an operator does"),
 	internalRule("develop/chaos/inject", "", "its faults are middleware, and need only the modules"),
-	{packages: "holon/cmd/internal/develop/generate", onlyStdlib: true, except: []string{"holon/transport/contract"}, why: "it builds in a second in any program"},
+	{packages: "holon/cmd/internal/develop/generate", onlyStdlib: true, except: []string{"holon/transport/contract", "holon/transport/runtime/formats"},
+		why: "it builds in a second in any program"},
 	{packages: "holon/cmd/generate", onlyStdlib: true, except: []string{"holon/cmd/internal/develop/generate"}, why: "it builds in a second in any program"},
 
 	{packages: "holon/cmd/internal/cli/...", never: []string{"holon/cmd/internal/cli/..."}, except: []string{"holon/cmd/internal/cli/cmdutil"},
@@ -320,7 +326,7 @@ func TestImportRulesDetectViolations(t *testing.T) {
 	require.True(t, refused("holon/cmd/internal/node/adminapi", "holon/cmd/internal/node"))
 	require.True(t, refused(modulesRuntime+"db/sqlite", modulesRuntime+"db/pg"))
 	require.True(t, refused(modulesRuntime+"db/pg", modulesRuntime+"db/sqlite"))
-	require.True(t, refused(modulesRuntime+"db/pg", "holon/modules/storage"))
+	require.True(t, refused(modulesRuntime+"db/pg", modulesRuntime+"db/moduledb"))
 	require.False(t, refused(modulesRuntime+"db/pg", "holon/modules/runtime/db/postgres"))
 	require.True(t, refused("holon/cmd/internal/datadir", "holon/cmd/internal/settings"))
 }

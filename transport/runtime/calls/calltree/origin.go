@@ -5,6 +5,7 @@ import (
 	"context"
 	"path"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -82,6 +83,11 @@ type stackFrame struct {
 	inTransport, generated bool
 }
 
+// transportPackages are the packages that stand between a module's code and its calls.
+var transportPackages = []string{
+	"holon/transport/web", "holon/transport/runtime/http/httpapi", "holon/transport/runtime/http/adapter", "holon/transport/runtime/calls/dispatch",
+}
+
 // frameCache maps a program counter to its *stackFrame. The size of the program limits the number of entries.
 var frameCache sync.Map
 
@@ -94,7 +100,7 @@ func stackFrameAt(pc uintptr) *stackFrame {
 	parts := strings.Split(at.File, "/") // the last four identify order/internal/core/orders.go, and reveal little about the build machine
 	f := &stackFrame{
 		site:        path.Join(parts[max(len(parts)-4, 0):]...) + ":" + strconv.Itoa(at.Line),
-		inTransport: pkg == "holon/transport/runtime/calls/dispatch" || pkg == "holon/transport/web" || pkg == "holon/transport/runtime/http/httpapi" || pkg == "holon/transport/runtime/http/adapter",
+		inTransport: slices.Contains(transportPackages, pkg),
 		generated:   strings.HasSuffix(at.File, ".gen.go"),
 	}
 	frameCache.Store(pc, f)

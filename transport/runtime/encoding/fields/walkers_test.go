@@ -27,7 +27,7 @@ var allowedWalkers = []string{
 	// the parameters and headers of HTTP, which follow Go's rules for promoted fields
 	"transport/runtime/http/binding/check.go: CheckOutput",
 	"transport/runtime/http/binding/check.go: hasVisibleField",
-	"transport/web/output.go: newRouteOutput",
+	"transport/runtime/http/httpapi/output.go: newRouteOutput",
 }
 
 func TestNoOtherCodeWalksThroughStructs(t *testing.T) {

@@ -29,12 +29,12 @@ func owners(t *testing.T) map[string]*regexp.Regexp {
 	t.Helper()
 	byName := make(map[string]*regexp.Regexp)
 	for folders, components := range map[string][]owntables.Component{
-		`modules/runtime/work/eventlog`:                               eventlog.Tables(),
-		`modules/storage/schedule`:                                    {scheduler.Tables()},
-		`modules/runtime/work/replies`:                                {replies.Tables()},
-		`modules/runtime/work/flow`:                                   {flow.Tables()},
-		`modules/runtime/deploy/release`:                              {release.Tables()},
-		`modules/storage(/internal/.+)?|modules/runtime/db/owntables`: {owntables.Store},
+		`modules/runtime/work/eventlog`:                   eventlog.Tables(),
+		`modules/runtime/work/scheduler`:                  {scheduler.Tables()},
+		`modules/runtime/work/replies`:                    {replies.Tables()},
+		`modules/runtime/work/flow`:                       {flow.Tables()},
+		`modules/runtime/deploy/release`:                  {release.Tables()},
+		`modules/runtime/(db/.+|deploy/(migrate|pgcopy))`: {owntables.Store},
 	} {
 		for _, c := range components {
 			for _, name := range c.Names() {
