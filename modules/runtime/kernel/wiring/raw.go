@@ -41,6 +41,8 @@ func (l *provisionLog) LogEvent(event fxevent.Event) {
 			*l = append(*l, e.OutputTypeNames...)
 		}
 	case *fxevent.Supplied:
-		*l = append(*l, e.TypeName)
+		if e.ModuleName == rawModule { // the event does not say whether a nested module keeps the value private
+			*l = append(*l, e.TypeName)
+		}
 	}
 }
