@@ -51,7 +51,7 @@ func TestKeptReceipts(t *testing.T) {
 		if s.database != "" {
 			driver, address, kept = "pgx", s.database, "ef92411.postgres.sql"
 		}
-		statements, err := os.ReadFile(filepath.Join("internal", "inlets", "testdata", "releases", kept))
+		statements, err := os.ReadFile(filepath.Join("runtime", "messaging", "inlets", "testdata", "releases", kept))
 		require.NoError(t, err)
 		execute(t, driver, address, string(statements))
 
