@@ -75,6 +75,32 @@ func TestOptionsOfFxAreParts(t *testing.T) {
 	}
 }
 
+func TestValueForAnotherModuleIsRefused(t *testing.T) {
+	t.Parallel()
+	type optional struct {
+		fx.In
+		Cache *cache `optional:"true"`
+	}
+	type group struct {
+		fx.In
+		Caches []*cache `group:"caches"`
+	}
+	newCache := func() *cache { return new(cache) }
+	addsToGroup := fx.Provide(fx.Annotated{Group: "caches", Target: newCache})
+	takesOptional := func(optional) io.Reader { return nil }
+	takesGroup := func(group) io.Reader { return nil }
+	wire := func(owner any, taker ...any) error {
+		_, _, err := wireHost(t, slog.New(slog.DiscardHandler), toy("a", nil, owner), toy("b", nil, taker...))
+		return err
+	}
+	require.ErrorContains(t, wire(fx.Provide(newCache), takesOptional), "module b takes *modules_test.cache, which belongs to module a")
+	require.ErrorContains(t, wire(addsToGroup, takesGroup), `module b takes the value group "caches", which belongs to module a`)
+	require.ErrorContains(t, wire(fx.Provide(func() trace.TracerProvider { return nil })), "module a provides a trace.TracerProvider")
+
+	require.NoError(t, wire(fx.Provide(newCache), takesOptional, newCache), "each has its own")
+	require.NoError(t, wire(addsToGroup, takesGroup, addsToGroup), "each has its own")
+}
+
 // A client is bound to its caller where it is wired: two modules that hold a client of one module are two callers.
 func TestClientsAreBoundToTheirCaller(t *testing.T) {
 	t.Parallel()

@@ -28,6 +28,7 @@ import (
 	"holon/configs/runtime/loader"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/runtime/testkit/testenv"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // TestExampleOfServices checks that the routes in configs/examples/services.yaml load. docs/gateway.md links to that file.
@@ -38,7 +39,7 @@ func TestExampleOfServices(t *testing.T) {
 	own, err := node.InspectGateway(s.WithAllModules())
 	require.NoError(t, err)
 	require.Equal(t, "people-v1", own.Routes.Find("GET", "h", "/v1/people/7").Name)
-	listed := slices.DeleteFunc(own.Routes.List(), func(r gatewayfx.RouteState) bool { return r.Own })
+	listed := slices.DeleteFunc(own.Routes.List(), func(r gatewaystatus.RouteState) bool { return r.Own })
 	require.Len(t, listed, len(s.Sections["gateway"].(*gatewayfx.Settings).Routes))
 }
 

@@ -1,6 +1,5 @@
 // Package gateway is the contract of the gateway module, which serves the public HTTP API. Other modules do not call it. Gateways use
-// its one method to share ACME certificates with each other, and status.go has the types in which they report their state to
-// operators.
+// its one method to share ACME certificates with each other.
 package gateway
 
 import (

@@ -131,7 +131,7 @@ func (p *networkedNode) connect(t *testing.T, callees []string) {
 			continue
 		}
 		require.Eventually(t, func() bool {
-			_ = p.unit.dispatcher.SendRaw(t.Context(), "", module+".", nil, nil) // the method does not exist; the call only triggers a dial
+			_ = p.unit.dispatcher.SendRaw(t.Context(), "", "", module+".", nil, nil) // the method does not exist; the call only triggers a dial
 			return slices.ContainsFunc(p.mesh.Remote().States(module), func(s dispatch.State) bool { return s.Connected })
 		}, waitTimeout, time.Millisecond, "test node %s cannot connect to module %s", p.name, module)
 	}

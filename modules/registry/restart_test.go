@@ -17,6 +17,7 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/dispatch"
+	"holon/modules/registry/runtime/registryadmin"
 )
 
 func TestRegistryLeavesAndComesBack(t *testing.T) {
@@ -24,10 +25,10 @@ func TestRegistryLeavesAndComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var h *kernel.Host
 		var calls *dispatch.Dispatcher
-		m, desk, admin := registryfx.Module(), new(atomic.Pointer[registryfx.Admin]), new(atomic.Pointer[registry.Admin])
+		m, admin := registryfx.Module(), new(atomic.Pointer[registryadmin.Admin])
 		p := kernel.Placement{All: kernel.OpenAll(m), Placed: []string{m.Name}, Settings: map[string]any{m.Name: kernel.Open(m).Settings()}}
 		require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&h, &calls),
-			wiring.ExportValues(desk, admin, modules.Node{Name: "a", Boot: "boot"}),
+			wiring.ExportValues(admin, modules.Node{Name: "a", Boot: "boot"}),
 			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() })))
 		require.NoError(t, h.StartModules(t.Context(), m.Name))
 		synctest.Wait()
@@ -35,7 +36,7 @@ func TestRegistryLeavesAndComesBack(t *testing.T) {
 		before, err := s.Changes(t.Context(), registry.ChangesRequest{})
 		require.NoError(t, err)
 		require.Equal(t, "boot", before.Boot)
-		first, polled := desk.Load(), make(chan error, 1)
+		first, polled := admin.Load(), make(chan error, 1)
 		require.NotNil(t, first)
 		go func() {
 			_, err := s.Changes(t.Context(), registry.ChangesRequest{Boot: before.Boot, Seq: before.Seq, Wait: registry.MaxWait})
@@ -48,13 +49,11 @@ func TestRegistryLeavesAndComesBack(t *testing.T) {
 		require.NoError(t, err, "the long poll ends")
 		require.NoError(t, <-polled)
 		h.Remove(m.Name)
-		require.Nil(t, desk.Load())
 		require.Nil(t, admin.Load())
 
 		require.NoError(t, h.Prepare(t.Context(), m.Name))
 		require.NoError(t, h.StartModules(t.Context(), m.Name))
-		require.Same(t, desk.Load(), *admin.Load())
-		require.NotSame(t, first, desk.Load())
+		require.NotSame(t, *first, *admin.Load())
 		after, err := s.Changes(t.Context(), registry.ChangesRequest{Boot: before.Boot, Seq: 1})
 		require.NoError(t, err)
 		require.True(t, after.Snapshot, "a mark of the run before means nothing")

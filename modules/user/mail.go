@@ -45,10 +45,8 @@ type Mail struct {
 //holon:skip
 type Sender interface {
 	// Send delivers one mail, and returns nil once the mail service has accepted it. Send must return when ctx ends. After an error,
-	// the module sends the mail again later, with a newly generated link. Wrap ErrUndeliverable or mail.ErrUndeliverable
+	// the module sends the mail again later, with a newly generated link. Wrap mail.ErrUndeliverable
 	// to prevent that retry.
 	Send(ctx context.Context, m Mail) error
 }
 
-// ErrUndeliverable marks an error of a Sender as permanent, such as one for an unknown mailbox. The module does not retry that mail.
-var ErrUndeliverable = errors.New("undeliverable")

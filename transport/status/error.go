@@ -142,10 +142,9 @@ func From(err error) *Error {
 	}
 }
 
-// WithoutCause converts err to the *Error that a calling module receives. The result is a copy of what [From] returns, without the
-// underlying cause. An unknown code, which only a faulty peer can send, becomes Internal.
-func WithoutCause(err error) *Error {
-	e := From(err)
+// WithoutCause returns the error as a calling module receives it: a copy without the underlying cause, or nil for nil. An unknown code,
+// which only a faulty peer can send, becomes Internal.
+func (e *Error) WithoutCause() *Error {
 	if e == nil {
 		return nil
 	}

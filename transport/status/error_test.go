@@ -57,7 +57,7 @@ func TestIsComparesCodeAndNamedReason(t *testing.T) {
 			t.Parallel()
 			require.Equal(t, row.want, errors.Is(taken, row.target))
 			require.Equal(t, row.want, errors.Is(fmt.Errorf("register: %w", taken), row.target), "wrapped")
-			require.Equal(t, row.want, errors.Is(status.WithoutCause(taken), row.target), "crossed")
+			require.Equal(t, row.want, errors.Is(status.From(taken).WithoutCause(), row.target), "crossed")
 		})
 	}
 	require.NotErrorIs(t, &status.Error{Code: status.Conflict}, taken, "a reason asked for must be there")
@@ -74,8 +74,8 @@ func TestWireForm(t *testing.T) {
 
 func TestErrorsMatchThoseOfPackageContext(t *testing.T) {
 	t.Parallel()
-	require.ErrorIs(t, status.WithoutCause(context.DeadlineExceeded), context.DeadlineExceeded)
-	require.ErrorIs(t, status.WithoutCause(context.Canceled), context.Canceled)
-	require.NotErrorIs(t, status.WithoutCause(context.Canceled), context.DeadlineExceeded)
+	require.ErrorIs(t, status.From(context.DeadlineExceeded).WithoutCause(), context.DeadlineExceeded)
+	require.ErrorIs(t, status.From(context.Canceled).WithoutCause(), context.Canceled)
+	require.NotErrorIs(t, status.From(context.Canceled).WithoutCause(), context.DeadlineExceeded)
 	require.NotErrorIs(t, status.New(status.DeadlineExceeded, "outcome_unknown", "lost"), context.DeadlineExceeded)
 }

@@ -47,7 +47,7 @@ func TestFrom(t *testing.T) {
 func TestNilStaysNil(t *testing.T) {
 	t.Parallel()
 	require.Nil(t, status.From(nil))
-	require.Nil(t, status.WithoutCause(nil))
+	require.Nil(t, status.From(nil).WithoutCause())
 	require.Zero(t, status.CodeOf(nil))
 }
 
@@ -62,7 +62,7 @@ func TestWithoutCause(t *testing.T) {
 	t.Run("drops the cause and keeps the rest", func(t *testing.T) {
 		t.Parallel()
 		e := status.New(status.Conflict, "email_taken", "taken").With("field", "email").WithCause(errors.New("row 17"))
-		got := status.WithoutCause(fmt.Errorf("register: %w", e))
+		got := status.From(fmt.Errorf("register: %w", e)).WithoutCause()
 		require.NoError(t, got.Unwrap())
 		require.Equal(t, &status.Error{Code: status.Conflict, Reason: "email_taken", Message: "taken",
 			Details: map[string]string{"field": "email"}}, got)
@@ -71,18 +71,18 @@ func TestWithoutCause(t *testing.T) {
 	t.Run("clones the details", func(t *testing.T) {
 		t.Parallel()
 		e := status.New(status.Conflict, "", "x").With("a", "1")
-		got := status.WithoutCause(e)
+		got := status.From(e).WithoutCause()
 		got.Details["a"] = "2"
 		require.Equal(t, "1", e.Details["a"])
 	})
 	t.Run("makes an unknown code internal", func(t *testing.T) {
 		t.Parallel()
 		for _, number := range []status.Code{0, 16, 255} {
-			require.Equal(t, status.Internal, status.WithoutCause(&status.Error{Code: number, Message: "?"}).Code)
+			require.Equal(t, status.Internal, status.From(&status.Error{Code: number, Message: "?"}).WithoutCause().Code)
 		}
 	})
 	t.Run("hides what is outside the set", func(t *testing.T) {
 		t.Parallel()
-		require.Equal(t, &status.Error{Code: status.Internal, Message: "internal error"}, status.WithoutCause(errors.New("row 17")))
+		require.Equal(t, &status.Error{Code: status.Internal, Message: "internal error"}, status.From(errors.New("row 17")).WithoutCause())
 	})
 }

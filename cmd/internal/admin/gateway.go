@@ -5,12 +5,13 @@ import (
 
 	"holon/modules/gateway"
 	"holon/transport/runtime/http/httpapi"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // RouteList lists the routes of a gateway. GET /routes returns it, and `holon routes ls -o json` prints it.
 type RouteList struct {
-	Items  []gateway.RouteState `json:"items"`
-	Crowds []gateway.Crowd      `json:"crowds"`
+	Items  []gatewaystatus.RouteState `json:"items"`
+	Crowds []gatewaystatus.Crowd      `json:"crowds"`
 	// Pulled lists the canary versions to which this gateway has stopped sending traffic.
 	Pulled PulledCanaryVersions `json:"pulled,omitempty"`
 }
@@ -18,7 +19,7 @@ type RouteList struct {
 // RouteMatch is the reply of GET /routes/match, which finds the proxy route for a URL. Route is nil unless the gateway would proxy the
 // request to a service or to a module's http.Handler.
 type RouteMatch struct {
-	Route *gateway.RouteState `json:"route"`
+	Route *gatewaystatus.RouteState `json:"route"`
 }
 
 // RequestList lists recent requests of a gateway. GET /requests returns it, and `holon requests -o json` prints it.

@@ -8,6 +8,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/modules/gateway"
 	"holon/transport/runtime/peers/balance"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // CandidateNodeList lists the nodes to which one node could send a call of a module. GET /candidates returns it.
@@ -84,7 +85,7 @@ func (pulls PulledCanaryVersions) ForModule(name string) PulledCanaryVersions {
 
 // ForRoute filters the list down to the versions of a route. If the route leads to a module's http.Handler, that module's versions are
 // kept too.
-func (pulls PulledCanaryVersions) ForRoute(r gateway.RouteState) PulledCanaryVersions {
+func (pulls PulledCanaryVersions) ForRoute(r gatewaystatus.RouteState) PulledCanaryVersions {
 	return slices.DeleteFunc(slices.Clone(pulls), func(p balance.Pull) bool {
 		if p.Kind == balance.KindModule {
 			return !r.Handler || p.Name != r.Service

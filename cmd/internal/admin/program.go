@@ -10,6 +10,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // ProgramDescription is the reply of GET /program. It lists what the program's modules declare, wherever they run.
@@ -44,7 +45,7 @@ type PublicAPI struct {
 // RequestMatch says which route of a gateway takes a request. If ProxyRoute is set, no route that a module declares in code takes it.
 type RequestMatch struct {
 	ModuleRouteMatch
-	ProxyRoute *gateway.RouteState `json:"proxy_route,omitempty"`
+	ProxyRoute *gatewaystatus.RouteState `json:"proxy_route,omitempty"`
 }
 
 // MethodDescription describes a method of a module's contract.

@@ -8,6 +8,8 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/work/scheduler"
 	"holon/transport/runtime/http/httpapi"
+	"holon/modules/gateway/runtime/gatewaystatus"
+	"holon/modules/registry/runtime/registryadmin"
 )
 
 // NodeStatus is the reply of GET /status.
@@ -35,8 +37,8 @@ type NodeStatus struct {
 	Traces  string         `json:"traces,omitempty"`
 	Modules []ModuleStatus `json:"modules"`
 	// Gateway and Registry are nil unless the node runs that module.
-	Gateway  *GatewayStatus  `json:"gateway,omitempty"`
-	Registry *registry.State `json:"registry,omitempty"`
+	Gateway  *gatewaystatus.Status  `json:"gateway,omitempty"`
+	Registry *registryadmin.State `json:"registry,omitempty"`
 	Events   []BacklogStatus `json:"events"`
 	// EventsFault is the error if the counts of undelivered events could not be read.
 	EventsFault string `json:"events_fault,omitempty"`
@@ -62,15 +64,6 @@ type NodeStatus struct {
 	ClockJump string `json:"clock_jump,omitempty"`
 }
 
-// GatewayStatus describes the traffic, routes and certificates of a node's gateway. It duplicates gatewayfx.Status, so that importing
-// this package does not link the gateway into a binary.
-type GatewayStatus struct {
-	Traffic      []httpapi.Traffic     `json:"traffic"`
-	Routes       []gateway.RouteState  `json:"routes"`
-	Crowds       []gateway.Crowd       `json:"crowds"`
-	Issuers      []gateway.IssuerState `json:"issuers"`
-	Certificates []gateway.Certificate `json:"certificates,omitempty"`
-}
 
 // CertificateStatus describes a node's certificate.
 type CertificateStatus struct {

@@ -29,6 +29,8 @@ import (
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/trust"
+	"holon/modules/gateway/runtime/edge"
+	"holon/modules/registry/runtime/registryadmin"
 )
 
 // injectedDependencies holds the objects that fx, the dependency injector, builds for the node. Each component gets only the fields that it
@@ -55,11 +57,11 @@ type injectedDependencies struct {
 	// Recorder records the gateway's failed and slow requests.
 	Recorder *httpapi.Recorder `optional:"true"`
 	// Routes are the gateway's routes to external services. TLS is the public port's configuration, or nil for plain HTTP.
-	Routes *gatewayfx.Routes `optional:"true"`
+	Routes *edge.Routes `optional:"true"`
 	TLS    *tls.Config       `optional:"true"`
 	// Registry points to the local registry module, which lists external services. The pointer that it holds is nil while that module
 	// does not run here.
-	Registry *atomic.Pointer[registry.Admin]
+	Registry *atomic.Pointer[registryadmin.Admin]
 }
 
 // buildFxGraph runs a node's constructors through fx, the dependency injector. It opens no file and no port, because the constructors
@@ -73,7 +75,7 @@ func buildFxGraph(s *settings.Settings, n modules.Node, log *slog.Logger, extra 
 		// omits an optional value whose dependencies are missing.
 		extra = append(extra, wiring.Invoke(func(*httpapi.API) {}))
 	}
-	return s.Placement().Wire(log, wiring.ExportValues(s, n, new(atomic.Pointer[registry.Admin])), wiring.Export(newMetricsRegistry), wiring.Group(extra...))
+	return s.Placement().Wire(log, wiring.ExportValues(s, n, new(atomic.Pointer[registryadmin.Admin])), wiring.Export(newMetricsRegistry), wiring.Group(extra...))
 }
 
 // adminClients has the module clients that the admin API calls. A client is nil if the program does not have its module.

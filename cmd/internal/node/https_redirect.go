@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/runtime/http/httpapi"
+	"holon/modules/gateway/runtime/edge"
 )
 
 // httpsRedirect redirects plain HTTP requests to the same host and path with HTTPS.
@@ -23,7 +24,7 @@ type httpsRedirect struct {
 
 // newHTTPSRedirect returns the handler of the redirect port, or nil if the node has no gateway or no TLS. It returns an error if
 // http.redirect.addr is set for a gateway without TLS.
-func newHTTPSRedirect(s *settings.Settings, gateway *gatewayfx.Routes, tlsConfig *tls.Config, publicAddr func() string) (h http.Handler, err error) {
+func newHTTPSRedirect(s *settings.Settings, gateway *edge.Routes, tlsConfig *tls.Config, publicAddr func() string) (h http.Handler, err error) {
 	switch {
 	case gateway == nil:
 	case tlsConfig != nil:

@@ -23,6 +23,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/runtime/http/httpapi"
+	"holon/modules/gateway/runtime/edge"
 )
 
 // GatewayComponents holds the gateway's API, routes and TLS configuration, for commands that inspect them. All fields are nil if the node
@@ -31,7 +32,7 @@ type GatewayComponents struct {
 	fx.In
 
 	API    *httpapi.API      `optional:"true"`
-	Routes *gatewayfx.Routes `optional:"true"`
+	Routes *edge.Routes `optional:"true"`
 	TLS    *tls.Config       `optional:"true"`
 }
 

@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/node/adminapi"
 	"holon/configs/runtime/redact"
 	"holon/transport/runtime/http/httpapi"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // status returns the node's full status, for /status and the commands that show it.
@@ -45,7 +46,7 @@ func (p *nodeComponents) status(ctx context.Context) admin.NodeStatus {
 		out.Limits = ListLimits(p.publicPort.Limits(), p.settings)
 	}
 	if p.graph.Routes != nil {
-		s := admin.GatewayStatus(p.graph.Routes.Status())
+		s := gatewaystatus.Status(p.graph.Routes.Status())
 		for i, c := range s.Certificates {
 			s.Certificates[i].Fault = redact.Secrets(c.Fault) // the text contains the certificate issuer's URL
 		}

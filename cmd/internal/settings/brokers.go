@@ -12,6 +12,7 @@ import (
 	"holon/configs/runtime/loader"
 	"holon/configs/runtime/redact"
 	"holon/modules/broker"
+	"holon/modules/runtime/messaging/outlets"
 )
 
 // These top-level keys configure message brokers. An outlet sends events to a broker, and an inlet receives events from a broker.
@@ -26,7 +27,7 @@ var builtInKinds = []string{"eventbridge", "kafka", "rabbitmq", "webhook"}
 
 // Brokers holds the configured connections to message brokers, sorted by name. Outlets send events, and Inlets receive them.
 type Brokers struct {
-	Outlets []broker.Outlet
+	Outlets []outlets.Destination
 	Inlets  []broker.Inlet
 }
 
@@ -41,7 +42,7 @@ func (b *Brokers) configSections(p program.Program) (sections []loader.Section, 
 		Help: "outlets send public topics to a broker or a webhook", Kinds: map[string]func() any{},
 		Common: func() any { return &brokerSendSettings{Source: "holon", MaxBacklog: 1_000_000, modules: p.Modules} },
 		Add: func(name string, common any, kind loader.Section) {
-			b.Outlets = append(b.Outlets, common.(*brokerSendSettings).toBrokerOutlet(name, kind))
+			b.Outlets = append(b.Outlets, common.(*brokerSendSettings).toDestination(name, kind))
 		},
 	}
 	inlets := &loader.Named{

@@ -17,6 +17,7 @@ import (
 	"holon/modules/broker"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
+	"holon/modules/runtime/messaging/outlets"
 )
 
 // brokerSendSettings configures an outlet, which sends events to a message broker or webhook. These settings apply to every kind of
@@ -84,14 +85,14 @@ func validateCloudEventsSource(source string) error {
 		"such as shop or https://shop.example.com, not %s", quoteUserInput(source))
 }
 
-// toBrokerOutlet converts the validated settings to a broker.Outlet, which describes the events to send to one broker.
-func (o *brokerSendSettings) toBrokerOutlet(name string, kind loader.Section) broker.Outlet {
+// toDestination converts the validated settings to a outlets.Destination, which describes the events to send to one broker.
+func (o *brokerSendSettings) toDestination(name string, kind loader.Section) outlets.Destination {
 	var topics []string
 	for _, pattern := range o.Topics {
 		topics = append(topics, o.matchingTopics(pattern)...)
 	}
 	slices.Sort(topics)
-	return broker.Outlet{
+	return outlets.Destination{
 		Name: name, Topics: slices.Compact(topics), Source: strings.TrimRight(o.Source, "/"), MaxBacklog: o.MaxBacklog,
 		Kind: kind.Key, Target: kind.Into.(broker.Target),
 	}

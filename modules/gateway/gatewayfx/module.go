@@ -20,7 +20,7 @@ import (
 	"holon/modules/gateway/internal/acme"
 	"holon/modules/gateway/internal/api"
 	"holon/modules/gateway/internal/auth"
-	"holon/modules/gateway/internal/edge"
+	"holon/modules/gateway/runtime/edge"
 	"holon/modules/registry"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
@@ -35,9 +35,6 @@ import (
 )
 
 // Module returns the gateway module, which serves the HTTP routes of all modules.
-//
-// It also provides the node with the *httpapi.API to serve, its httpapi.Limits, its *tls.Config (nil without TLS), and the *httpapi.Recorder of failed
-// and slow requests. It takes a trace.TracerProvider if there is one.
 func Module() modules.Module { return With(Options{}) }
 
 // With returns the gateway module, as Module does, but customized by o. A program can set its own token scheme, cookie, authenticator,
@@ -53,7 +50,7 @@ func With(o Options) modules.Module {
 		}),
 		modules.Routes(api.AddHealthRoute),
 		modules.Uses[registry.Service]("registry"), modules.Uses[user.Service]("user"), modules.Needs("user"), modules.Needs(o.Needs...),
-		run[*auth.Keyring](), run[*auth.Revocations](), run[*auth.Issuers](), run[*auth.APIKeys](), run[*Routes](), run[*acme.Manager](),
+		run[*auth.Keyring](), run[*auth.Revocations](), run[*auth.Issuers](), run[*auth.APIKeys](), run[*edge.Routes](), run[*acme.Manager](),
 		// Unlike an application's module, the gateway gives values to its node.
 		wiring.Export(o.newEdge, newRecorder, (*Settings).limits, (*acme.Manager).TLSConfig))
 }
@@ -165,7 +162,7 @@ type edgeParams struct {
 	Guards   *balance.Guards      `optional:"true"`
 }
 
-func (o Options) newEdge(p edgeParams) (*httpapi.API, *Routes, error) {
+func (o Options) newEdge(p edgeParams) (*httpapi.API, *edge.Routes, error) {
 	s := p.Settings
 	if _, idle := p.Tracer.(noop.TracerProvider); idle {
 		p.Tracer = nil
@@ -176,8 +173,8 @@ func (o Options) newEdge(p edgeParams) (*httpapi.API, *Routes, error) {
 			Identify: edge.WrapIdentify(o.Identify), HasOtherUsers: o.hasOwnSignIn() || len(s.Issuers) > 0,
 			ErrorPage: httpapi.ErrorPage(o.ErrorPage), NoDocs: !s.Docs, Surfaces: p.Surfaces.All, Auth: p.Auth, Limits: p.Limits, Log: p.Log, Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer,
 		},
-		Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All, Roles: o.knownRoles(p.Placement.All, s),
-		MaxUpload: max(s.MaxUpload, s.MaxBody), TrustedProxies: s.trustedProxies(), MaxClients: s.MaxClients, Shed: s.Shed, Routing: s.routing(),
+		Keys: p.Keys, Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All, Roles: o.knownRoles(p.Placement.All, s),
+		MaxUpload: max(s.MaxUpload, s.MaxBody), TrustedProxies: s.trustedProxies(), MaxClients: s.MaxClients, Shed: s.Shed, Routing: s.Routing(),
 		Registry: p.Registry, Cluster: p.Cluster, Mesh: p.Mesh, Handlers: p.Handlers, PeerAuth: p.Trust, Guards: p.Guards,
 	})
 	if err == nil && p.Placement.Strict {
@@ -185,5 +182,5 @@ func (o Options) newEdge(p edgeParams) (*httpapi.API, *Routes, error) {
 			p.Log.WarnContext(ctx, "a reply does not fit its schema", "err", mismatch)
 		})
 	}
-	return public, &Routes{Routes: r, keys: p.Keys, certificates: p.Certificates}, err
+	return public, r, err
 }

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules/gateway/internal/auth"
-	"holon/modules/gateway/internal/edge"
+	"holon/modules/gateway/runtime/edge"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/web"

@@ -1,7 +1,7 @@
 package gatewayfx
 
 import (
-	"holon/modules/gateway/internal/edge"
+	"holon/modules/gateway/runtime/edge"
 	"holon/modules/internal/roles"
 	"holon/modules/runtime/kernel"
 )

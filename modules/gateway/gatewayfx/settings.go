@@ -7,7 +7,7 @@ import (
 	"holon/configs"
 	"holon/modules/gateway/internal/acme"
 	"holon/modules/gateway/internal/auth"
-	"holon/modules/gateway/internal/edge"
+	"holon/modules/gateway/runtime/edge"
 	"holon/modules/gateway/internal/guard"
 	"holon/modules/gateway/internal/limit"
 	"holon/modules/gateway/internal/proxy"
@@ -123,7 +123,7 @@ func (s *Settings) validateIssuersProxiesTLSAndRoutes() error {
 	if (s.TLS.CertFile == "") != (s.TLS.KeyFile == "") {
 		errs = append(errs, configs.Invalid("tls.cert_file", "and tls.key_file go together: give both or none"))
 	}
-	return errors.Join(append(errs, s.ACME.validate(), s.routing().Validate())...)
+	return errors.Join(append(errs, s.ACME.validate(), s.Routing().Validate())...)
 }
 
 func (s *Settings) limits() httpapi.Limits {
@@ -136,8 +136,8 @@ func (s *Settings) limits() httpapi.Limits {
 	}
 }
 
-// routing returns the settings that a reload can change.
-func (s *Settings) routing() edge.Routing {
+// Routing returns the settings that a reload can change.
+func (s *Settings) Routing() edge.Routing {
 	to := edge.Routing{Routes: s.Routes, CORS: s.CORS}
 	for _, r := range s.RateLimits {
 		to.Limits = append(to.Limits, guard.Rule{Policy: r.policy(), For: r.For, ByAddress: r.By == byAddress})

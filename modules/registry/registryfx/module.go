@@ -28,9 +28,6 @@ import (
 )
 
 // Module returns the registry module.
-//
-// A node can supply an *atomic.Pointer[Admin], which the module sets when it starts, and clears when it stops. A node that must not import
-// this package can supply an *atomic.Pointer[registry.Admin].
 func Module() modules.Module {
 	return modules.New(registry.Contract, newCore, newView, (*Settings).readPolicy, new(moduleStartIDGenerator).next,
 		modules.SharedByTenants(),
@@ -42,7 +39,7 @@ func Module() modules.Module {
 		modules.Routes(addRoutes),
 		modules.Uses[user.Service]("user"),
 		modules.Run(func(c *core.Core) modules.Runner { return c }),
-		newAdmin, wiring.Invoke(exposeAdmin))
+		wiring.Invoke(exposeAdmin))
 }
 
 // optionalSettings injects the registry's settings if the node has them. A node may have only the settings of the modules that run on
@@ -60,11 +57,11 @@ func addRoutes(a *web.API, s registry.Service, n modules.Node, own optionalSetti
 // skipped, so that it cannot be used to scan the node's ports.
 var errOwnPort = errors.New("its address is a port of a registry node itself, so it is not checked")
 
-// dialControl returns the filter for the addresses of health checks. It rejects what registry.Reachable rejects, and this node's own
+// dialControl returns the filter for the addresses of health checks. It rejects what check.Reachable rejects, and this node's own
 // ports.
 func dialControl(ports *kernel.Ports) check.Control {
 	return func(network, address string, c syscall.RawConn) error {
-		if err := registry.Reachable(network, address, c); err != nil {
+		if err := check.Reachable(network, address, c); err != nil {
 			return err
 		}
 		if ports.Control(network, address, c) != nil {
@@ -93,19 +90,8 @@ func newCore(v core.View, n modules.Node, run moduleStartID, s *Settings, l rpc.
 	return core.New(p)
 }
 
-// Admin gives operators access to the registry of this node.
-type Admin struct{ core *core.Core }
 
-func newAdmin(c *core.Core) *Admin { return &Admin{c} }
 
-// State is the status of this node's registry.
-type State = registry.State
 
-// State returns the status of this node's registry.
-func (a *Admin) State() State { return a.core.State() }
 
-// Released is the result of [Admin.Release].
-type Released = registry.Released
 
-// Release removes, on all registry nodes, the expired leases that were kept because most heartbeats stopped at once.
-func (a *Admin) Release(ctx context.Context) Released { return a.core.Release(ctx) }

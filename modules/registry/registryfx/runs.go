@@ -9,6 +9,8 @@ import (
 
 	"holon/modules"
 	"holon/modules/registry"
+	"holon/modules/registry/internal/core"
+	"holon/modules/registry/runtime/registryadmin"
 )
 
 // moduleStartID identifies one start of the registry module. The module numbers its changes anew after each start, so polling clients must be
@@ -29,23 +31,20 @@ func (r *moduleStartIDGenerator) next(n modules.Node) (moduleStartID, error) {
 	return moduleStartID(id.String()), err
 }
 
-// adminPointers are optional pointers through which the node reaches the registry's Admin. The module sets them at each start, so they
-// stay usable when the module restarts.
-type adminPointers struct {
+
+
+
+// adminPointer is where the node, if it has an admin API, finds the running registry.
+type adminPointer struct {
 	fx.In
-
-	Concrete  *atomic.Pointer[Admin]          `optional:"true"`
-	Interface *atomic.Pointer[registry.Admin] `optional:"true"`
+	Admin *atomic.Pointer[registryadmin.Admin] `optional:"true"`
 }
 
-func exposeAdmin(l fx.Lifecycle, a *Admin, node adminPointers) {
-	admin := registry.Admin(a)
-	storeWhileRunning(l, node.Concrete, a)
-	storeWhileRunning(l, node.Interface, &admin)
-}
-
-func storeWhileRunning[T any](l fx.Lifecycle, p *atomic.Pointer[T], value *T) {
-	if p != nil {
-		l.Append(fx.StartStopHook(func() { p.Store(value) }, func() { p.Store(nil) }))
+// exposeAdmin sets the pointer at each start of the module, and clears it at each stop.
+func exposeAdmin(l fx.Lifecycle, c *core.Core, node adminPointer) {
+	if node.Admin == nil {
+		return
 	}
+	admin := registryadmin.Admin(c)
+	l.Append(fx.StartStopHook(func() { node.Admin.Store(&admin) }, func() { node.Admin.Store(nil) }))
 }

@@ -26,6 +26,7 @@ import (
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/http/httpapi"
+	"holon/modules/runtime/messaging/outlets"
 )
 
 // gatewayModule is the name of the gateway module. A node that runs the gateway serves the HTTP routes of all modules.
@@ -51,7 +52,7 @@ type Placement struct {
 	Delivery model.Settings
 	// Outlets configure which events are sent to external brokers. Inlets configure which messages from brokers become events. Each
 	// entry runs on the nodes of the modules that own its topics.
-	Outlets []broker.Outlet
+	Outlets []outlets.Destination
 	Inlets  []broker.Inlet
 	// SMTP describes the mail server of all modules. The zero value means no server.
 	SMTP mailer.Settings
@@ -93,6 +94,9 @@ func (p Placement) Wire(log *slog.Logger, node ...fx.Option) (err error) {
 	nodeOptions = wiring.Group(nodeOptions, defaultTracerProvider(wiring.InspectOptions(nodeOptions)))
 	nodeUsage := wiring.InspectOptions(nodeOptions)
 	l.assignFxApps(nodeUsage)
+	if err := l.refuseSharedValues(); err != nil {
+		return err
+	}
 	var values wiring.Values
 	moduleOptions := l.nodeAppOptions(nodeUsage)
 	if err := runConstructors(log, moduleOptions, nodeOptions, fx.Populate(&values), l.inspectModulesNotOnNode(nodeUsage)); err != nil {

@@ -16,6 +16,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // fetchNodeStatus returns the status of the node that the user has named, or else of any running node of the data dir. It returns nil
@@ -343,7 +344,7 @@ const certificateExpiryWarning = 5 * 24 * time.Hour
 
 // certificateProblems returns warnings about the gateway's TLS certificates. It reports failed requests for a new certificate, and
 // certificate files that expire soon.
-func certificateProblems(all []gatewayfx.Certificate, now time.Time) (out []string) {
+func certificateProblems(all []gatewaystatus.Certificate, now time.Time) (out []string) {
 	for _, c := range all {
 		what := "certificate of " + strings.Join(c.Hosts, ", ")
 		if c.File != "" {
@@ -378,7 +379,7 @@ func gatewayProblems(s *admin.NodeStatus) (out []string) {
 		}
 		usable := 0
 		for _, in := range r.Instances {
-			if in.Weight > 0 && !in.Away && in.Breaker == gatewayfx.Closed && in.Failures < failuresUntilUnusable {
+			if in.Weight > 0 && !in.Away && in.Breaker == gatewaystatus.Closed && in.Failures < failuresUntilUnusable {
 				usable++
 			}
 		}

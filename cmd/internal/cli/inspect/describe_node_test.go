@@ -9,6 +9,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // TestNodeOfAnotherBinary checks that describe reports the modules of a node that this binary does not have.
@@ -57,7 +58,7 @@ func TestCertificateProblems(t *testing.T) {
 		"certificate in soon.pem: it expires at 2026-12-23T08:00:00Z (replace it)",
 		"certificate of new.example: there is none yet, and the request for a new one failed: no way; the next attempt is at 2026-12-21T08:02:00Z (holon routes reload tries at once)",
 		"certificate of old.example: it expired at 2026-12-20T08:00:00Z, and the request for a new one failed: no way; the next attempt is at 2026-12-21T08:02:00Z (holon routes reload tries at once)",
-	}, certificateProblems([]gatewayfx.Certificate{
+	}, certificateProblems([]gatewaystatus.Certificate{
 		{Hosts: []string{"a.example"}, File: "good.pem", Until: now.Add(30 * day)},
 		{Hosts: []string{"b.example"}, File: "soon.pem", Until: now.Add(2 * day)},
 		{Hosts: []string{"well.example"}, Until: now.Add(2 * day)},

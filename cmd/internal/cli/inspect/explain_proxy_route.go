@@ -17,11 +17,12 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // proxyRoute is a route on which the gateway acts as a reverse proxy, with the current state of the route's backends.
 type proxyRoute struct {
-	gatewayfx.RouteState
+	gatewaystatus.RouteState
 	// Node names the gateway that reported the route's state. It is empty if no gateway runs. The backends are then shown with default
 	// values, not with their real state.
 	Node string `json:"node,omitempty"`
@@ -51,7 +52,7 @@ func fetchRouteState(c *cobra.Command, e program.CommandEnvironment, finder *cmd
 }
 
 // matchGatewayRoute returns the route that a running gateway would choose for a request. It returns nil if no gateway responds.
-func matchGatewayRoute(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, method, host, path string) *gatewayfx.RouteState {
+func matchGatewayRoute(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, method, host, path string) *gatewaystatus.RouteState {
 	var m admin.RouteMatch
 	_, _ = finder.Get(c, e, "/routes/match?"+url.Values{"method": {method}, "host": {host}, "path": {path}}.Encode(), &m) // after an error, m is empty
 	return m.Route
@@ -119,8 +120,8 @@ func (r *proxyRoute) formatAccess() string {
 }
 
 // formatBackendPriority says whether the gateway chooses this backend of the route first, last or never, and why.
-func (r *proxyRoute) formatBackendPriority(in gatewayfx.Instance, now time.Time) string {
-	direct := slices.ContainsFunc(r.Instances, func(own gatewayfx.Instance) bool { return own.Here && !own.Last })
+func (r *proxyRoute) formatBackendPriority(in gatewaystatus.Instance, now time.Time) string {
+	direct := slices.ContainsFunc(r.Instances, func(own gatewaystatus.Instance) bool { return own.Here && !own.Last })
 	switch {
 	case in.Here && !in.Last:
 		return "always, and directly"

@@ -16,6 +16,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/registry"
+	"holon/modules/registry/runtime/registryadmin"
 )
 
 func newRegistryCommand(e program.CommandEnvironment) *cobra.Command {
@@ -66,7 +67,7 @@ func newRegistryReleaseCommand(e program.CommandEnvironment) *cobra.Command {
 			"the overdue instances are really gone. It removes them on all registry nodes.",
 		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var r registry.Released
+			var r registryadmin.Released
 			if err := finder.Post(c, e, "/registry/release", nil, &r); err != nil {
 				return err
 			}

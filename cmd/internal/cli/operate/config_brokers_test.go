@@ -23,6 +23,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
+	"holon/modules/runtime/messaging/outlets"
 )
 
 // pipe is the settings of a made-up broker. Opening it reads its secret, as the real ones do.
@@ -118,7 +119,7 @@ inlets:
 	}})
 	require.NoError(t, err)
 	orders := []string{"order.cancelled", "order.confirmed", "order.created"}
-	require.Equal(t, []broker.Outlet{
+	require.Equal(t, []outlets.Destination{
 		{Name: "archive", Topics: append(orders, "user.created", "user.deleted", "user.updated"), Source: "holon", MaxBacklog: 1_000_000,
 			Kind: "drain", Target: &pipeTarget{Queue: "all"}},
 		{Name: "warehouse", Topics: append(orders, "user.deleted"), Source: "https://shop.example.com", MaxBacklog: 1000,

@@ -18,6 +18,8 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/gateway/runtime/gatewaystatus"
+	"holon/modules/gateway/runtime/edge"
 )
 
 func newRoutesCommand(e program.CommandEnvironment) *cobra.Command {
@@ -86,7 +88,7 @@ func newRoutesReloadCommand(e program.CommandEnvironment) *cobra.Command {
 			"same as reload.",
 		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var d gatewayfx.Diff
+			var d edge.Diff
 			if err := finder.Post(c, e, "/routes/reload", nil, &d); err != nil {
 				return err
 			}
@@ -109,7 +111,7 @@ func printRouteWarnings(c *cobra.Command, warnings []string) {
 }
 
 // writeRouteDiff prints each added (+), removed (-) and changed (~) route, and then the totals.
-func writeRouteDiff(w io.Writer, d gatewayfx.Diff) error {
+func writeRouteDiff(w io.Writer, d edge.Diff) error {
 	for i, names := range [][]string{d.Added, d.Removed, d.Changed} {
 		for _, name := range names {
 			fmt.Fprintf(w, "%c %s\n", "+-~"[i], name)
@@ -155,7 +157,7 @@ func writeRoutes(l admin.RouteList, w io.Writer, now time.Time) error {
 }
 
 // formatInstanceState returns the state of an instance's circuit breaker, and any other reason why the gateway avoids the instance.
-func formatInstanceState(r gatewayfx.RouteState, in gatewayfx.Instance, now time.Time) string {
+func formatInstanceState(r gatewaystatus.RouteState, in gatewaystatus.Instance, now time.Time) string {
 	text := cmdutil.FormatBreakerState(in.Breaker, in.Until, now)
 	switch {
 	case in.Pulled:

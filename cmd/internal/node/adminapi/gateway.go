@@ -25,6 +25,7 @@ import (
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
+	"holon/modules/gateway/runtime/edge"
 )
 
 // GatewayHandler shows and reloads the routes of a node's gateway, and sends test requests.
@@ -32,7 +33,7 @@ type GatewayHandler struct {
 	Settings *settings.Settings
 	// API, Routes and Recorder are nil if this node does not run the gateway.
 	API      *httpapi.API
-	Routes   *gatewayfx.Routes
+	Routes   *edge.Routes
 	Recorder *httpapi.Recorder
 	// Timelines keeps each test request, so that the console can show it later.
 	Timelines *timeline.Store
@@ -82,8 +83,8 @@ func (h *GatewayHandler) reloadRoutes() (any, error) {
 		err = errors.New("the configuration file is missing or empty, but had settings when the node started: perhaps it is being written now")
 	}
 	if err == nil {
-		var d gatewayfx.Diff
-		if d, err = h.Routes.Reload(s.Sections["gateway"].(*gatewayfx.Settings)); err == nil {
+		var d edge.Diff
+		if d, err = h.Routes.Reload(s.Sections["gateway"].(*gatewayfx.Settings).Routing()); err == nil {
 			h.Log.Info("routes reloaded", "added", d.Added, "removed", d.Removed, "changed", d.Changed, "same", d.Same)
 			for _, w := range d.Warnings {
 				h.Log.Warn("check the configuration", "warning", w)

@@ -152,7 +152,7 @@ func (h *ModuleCallHandler) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	reply, err := h.call(r.Context(), in)
-	failure, attrs := status.WithoutCause(err), []any{telemetry.AuditKey, "verb", "verb", "call", "order", truncateForLog([]byte(in.Method)), "by", requester}
+	failure, attrs := status.From(err).WithoutCause(), []any{telemetry.AuditKey, "verb", "verb", "call", "order", truncateForLog([]byte(in.Method)), "by", requester}
 	if failure != nil {
 		h.Auth.log.Info("operator's command failed", append(attrs, "code", failure.Name())...)
 	} else {

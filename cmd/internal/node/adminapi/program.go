@@ -12,6 +12,7 @@ import (
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
+	"holon/modules/gateway/runtime/edge"
 )
 
 // ProgramHandler lists what a program's modules declare: routes, methods and topics.
@@ -19,7 +20,7 @@ type ProgramHandler struct {
 	Settings *settings.Settings
 	// API and Routes are nil if this node does not run the gateway.
 	API    *httpapi.API
-	Routes *gatewayfx.Routes
+	Routes *edge.Routes
 	Public *ports.PublicPort
 }
 

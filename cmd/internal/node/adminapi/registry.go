@@ -10,6 +10,7 @@ import (
 	"holon/modules/registry"
 	"holon/modules/runtime/kernel"
 	"holon/transport/status"
+	"holon/modules/registry/runtime/registryadmin"
 )
 
 // RegistryHandler lists the services in the service registry. It also removes expired registrations on an operator's command.
@@ -17,7 +18,7 @@ type RegistryHandler struct {
 	// Client calls the service registry, and is nil if the program has none. Local returns the registry on this node, or nil if it
 	// does not run here.
 	Client  registry.Service
-	Local   func() *registry.Admin
+	Local   func() *registryadmin.Admin
 	Modules []kernel.Module
 	State   *lifecycle.State
 }

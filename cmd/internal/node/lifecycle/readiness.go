@@ -14,6 +14,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/wake"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // ReadinessErrors returns the reasons why the node is not ready, by module. The key "node" is for the node as a whole. The map is empty if the
@@ -112,7 +113,7 @@ type dependencyCheck struct {
 	// true until peerWaitTimeout has passed since the start.
 	joining, joined, justStarted bool
 	// routes and hasTokenKeys describe this node's gateway, if it has one. The gateway needs the keys to verify access tokens.
-	routes       []gatewayfx.RouteState
+	routes       []gatewaystatus.RouteState
 	hasTokenKeys bool
 }
 
@@ -157,7 +158,7 @@ func (c dependencyCheck) modulesWithRoutes() (names []string) {
 
 // isUsableExternalRoute reports whether a gateway route can work while the program's modules are down. That is true of a route to an
 // external service. If the route looks the service up by name, the registry module must still be available.
-func (c dependencyCheck) isUsableExternalRoute(r gatewayfx.RouteState) bool {
+func (c dependencyCheck) isUsableExternalRoute(r gatewaystatus.RouteState) bool {
 	return r.Module == "" && !r.Handler && (r.Service == "" || c.isAvailable("registry"))
 }
 

@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/runtime/kernel"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 func TestWhatANodeWaitsFor(t *testing.T) {
@@ -21,7 +22,7 @@ func TestWhatANodeWaitsFor(t *testing.T) {
 		{Name: "gateway", Routes: routes, Needs: []string{"user"}}, {Name: "registry", Routes: routes},
 		{Name: "order", Routes: routes, Needs: []string{"user"}}, {Name: "user", Routes: routes},
 	}
-	fixed, leased := []gatewayfx.RouteState{{}}, []gatewayfx.RouteState{{Service: "billing"}}
+	fixed, leased := []gatewaystatus.RouteState{{}}, []gatewaystatus.RouteState{{Service: "billing"}}
 	for name, c := range map[string]struct {
 		// peers are lists of modules; one that ends in "?" is starting.
 		placed, peers string
@@ -40,7 +41,7 @@ func TestWhatANodeWaitsFor(t *testing.T) {
 		"a gateway with user":          {placed: "gateway,user"},
 		"the same, at its start":       {placed: "gateway,user", at: dependencyCheck{joining: true, justStarted: true}, want: "a response from its seeds"},
 		"a route to outside":           {placed: "gateway", at: dependencyCheck{routes: fixed}},
-		"a route to a module":          {placed: "gateway", at: dependencyCheck{routes: []gatewayfx.RouteState{{Module: "order"}}}, want: "a node with order or user"},
+		"a route to a module":          {placed: "gateway", at: dependencyCheck{routes: []gatewaystatus.RouteState{{Module: "order"}}}, want: "a node with order or user"},
 		"a leased route, no registry":  {placed: "gateway", at: dependencyCheck{routes: leased}, want: "a node with order or user"},
 		"a leased route":               {placed: "gateway,registry", at: dependencyCheck{routes: leased}},
 		"a program of gateway and all": {placed: "gateway", at: dependencyCheck{programModules: shop[:2]}},

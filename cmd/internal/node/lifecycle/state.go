@@ -15,6 +15,7 @@ import (
 	"holon/modules/runtime/deploy/migrate"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/wake"
+	"holon/modules/gateway/runtime/edge"
 )
 
 // ModuleHost gives State access to the node's modules and relays. *kernel.Host implements it.
@@ -37,7 +38,7 @@ type State struct {
 	// Handlers runs the modules that are made from an http.Handler, and their health checks.
 	Handlers *adapter.Adapter
 	// Routes is nil if the node has no gateway.
-	Routes *gatewayfx.Routes
+	Routes *edge.Routes
 	// OnStopping is called when the node begins to stop, before it waits for load balancers to notice.
 	OnStopping func()
 	Log        *slog.Logger

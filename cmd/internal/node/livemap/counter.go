@@ -12,6 +12,7 @@ import (
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
+	"holon/modules/gateway/runtime/edge"
 )
 
 // CounterCollector reads the traffic counters of the local node.
@@ -32,7 +33,7 @@ type CounterCollector struct {
 	Unjoined func() []admin.UnjoinedReplicas
 	// API and Routes are nil if the node has no gateway.
 	API    *httpapi.API
-	Routes *gatewayfx.Routes
+	Routes *edge.Routes
 }
 
 // Collect returns the node's totals since its start. It only reads memory, because every node may be polled each second.

@@ -206,7 +206,7 @@ func asRemoteError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return status.WithoutCause(err)
+	return status.From(err).WithoutCause()
 }
 
 // expect gets the source's offer and the target's plan, as the node that receives holon move does.

@@ -15,6 +15,7 @@ import (
 
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/acme"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // A node that restarts every 30 s orders about as rarely as one that keeps running, whether its orders fail or never finish.
@@ -41,7 +42,7 @@ func TestCrashLoop(t *testing.T) {
 			require.NotEmpty(t, k.CertificateStates()[0].Fault, "the operator is told why there is no certificate")
 			k.RetryFailedOrders()
 			synctest.Wait()
-			require.Equal(t, []gateway.Certificate{{Hosts: []string{host}, Until: servedCertificate(t, k).NotAfter}}, k.CertificateStates())
+			require.Equal(t, []gatewaystatus.Certificate{{Hosts: []string{host}, Until: servedCertificate(t, k).NotAfter}}, k.CertificateStates())
 		})
 	}
 }

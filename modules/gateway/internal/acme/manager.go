@@ -17,6 +17,7 @@ import (
 	"holon/modules/runtime/upgrade"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/wake"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 const (
@@ -165,10 +166,10 @@ func (m *Manager) RetryFailedOrders() { wake.Notify(m.retryNow) }
 
 // CertificateStates returns the status of each certificate. The operator's certificate file comes first, if there is one. The hosts
 // that the file does not cover follow in the order of the settings.
-func (m *Manager) CertificateStates() (all []gateway.Certificate) {
+func (m *Manager) CertificateStates() (all []gatewaystatus.Certificate) {
 	if m.params.File != nil {
 		leaf := m.params.File.Leaf()
-		all = append(all, gateway.Certificate{Hosts: leaf.DNSNames, File: m.params.FilePath, Until: leaf.NotAfter})
+		all = append(all, gatewaystatus.Certificate{Hosts: leaf.DNSNames, File: m.params.FilePath, Until: leaf.NotAfter})
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -177,7 +178,7 @@ func (m *Manager) CertificateStates() (all []gateway.Certificate) {
 		if m.coveredByCertificateFile(host) {
 			continue
 		}
-		s := gateway.Certificate{Hosts: []string{host}}
+		s := gatewaystatus.Certificate{Hosts: []string{host}}
 		if h.cert != nil {
 			s.Until = h.cert.notAfter()
 		}

@@ -12,6 +12,7 @@ import (
 
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/acme"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // The first client waits for the running order. A client of an unknown host fails at once, and causes no order.
@@ -95,7 +96,7 @@ func TestRenewal(t *testing.T) {
 		shown, err = handshakeFor(k, host)
 		require.NoError(t, err)
 		require.True(t, shown.NotAfter.After(first.NotAfter))
-		require.Equal(t, []gateway.Certificate{{Hosts: []string{host}, Until: shown.NotAfter}}, k.CertificateStates())
+		require.Equal(t, []gatewaystatus.Certificate{{Hosts: []string{host}, Until: shown.NotAfter}}, k.CertificateStates())
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // Timing for the download of an external issuer's keys.
@@ -108,10 +109,10 @@ func (is *Issuers) Stop() {
 }
 
 // IssuerStates returns the status of each issuer, in the order of the settings.
-func (is *Issuers) IssuerStates() []gateway.IssuerState {
-	states := make([]gateway.IssuerState, 0, len(is.all))
+func (is *Issuers) IssuerStates() []gatewaystatus.IssuerState {
+	states := make([]gatewaystatus.IssuerState, 0, len(is.all))
 	for _, i := range is.all {
-		state := gateway.IssuerState{Name: i.Name, Keys: len(i.keys.currentKeys())}
+		state := gatewaystatus.IssuerState{Name: i.Name, Keys: len(i.keys.currentKeys())}
 		if s := i.keys.set.Load(); s != nil {
 			state.Skipped, state.Asked = s.skipped, s.fetchedAt
 		}

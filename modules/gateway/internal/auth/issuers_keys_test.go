@@ -16,6 +16,7 @@ import (
 	"holon/modules/modulestest"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // authenticate tries a fresh token of ada's.
@@ -332,11 +333,11 @@ func TestIssuerStates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newIDP(delayedFetch(2*time.Second, returnBody(jwks(edKey.jwk(), object{"kty": "oct", "k": "AAAA"}, object{}))))
 		is := newIssuers(t, server.fetch, t.TempDir(), time.Now, acme())
-		require.Equal(t, []gateway.IssuerState{{Name: "acme"}}, is.IssuerStates())
+		require.Equal(t, []gatewaystatus.IssuerState{{Name: "acme"}}, is.IssuerStates())
 		startForTest(t, is)
 		began := time.Now()
 		advanceTime(3 * time.Second)
-		require.Equal(t, []gateway.IssuerState{{Name: "acme", Keys: 1, Skipped: 2, Asked: began}}, is.IssuerStates())
+		require.Equal(t, []gatewaystatus.IssuerState{{Name: "acme", Keys: 1, Skipped: 2, Asked: began}}, is.IssuerStates())
 		server.respondWith(down)
 		advanceTime(25 * time.Hour)
 		require.Zero(t, is.IssuerStates()[0].Keys)

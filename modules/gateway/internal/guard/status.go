@@ -8,6 +8,7 @@ import (
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/limit"
 	"holon/transport/capacity"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // rejectionCounts counts the requests that a rate limit rejected, and those that were shed under overload.
@@ -39,19 +40,19 @@ func (g *Guard) RemoveService(service string) {
 
 // ConcurrencyStates returns the current load and the concurrency limit of each module or service that has had a request, sorted by
 // name. It adds an entry "node" if requests are waiting for this process's CPU, or were rejected for lack of it.
-func (g *Guard) ConcurrencyStates() []gateway.Crowd {
-	out := []gateway.Crowd{}
+func (g *Guard) ConcurrencyStates() []gatewaystatus.Crowd {
+	out := []gatewaystatus.Crowd{}
 	if n := g.params.Node; n != nil {
 		if s := n.State(); s.Limit > 0 || s.Shed > 0 {
-			out = append(out, gateway.Crowd{Target: "node", Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: s.Shed})
+			out = append(out, gatewaystatus.Crowd{Target: "node", Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: s.Shed})
 		}
 	}
 	g.limiters.Range(func(name, c any) bool {
 		s := c.(*limit.ConcurrencyLimiter).State()
-		out = append(out, gateway.Crowd{Target: name.(string), Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: g.OverloadRejectionCount(name.(string))})
+		out = append(out, gatewaystatus.Crowd{Target: name.(string), Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: g.OverloadRejectionCount(name.(string))})
 		return true
 	})
-	slices.SortFunc(out, func(a, b gateway.Crowd) int { return strings.Compare(a.Target, b.Target) })
+	slices.SortFunc(out, func(a, b gatewaystatus.Crowd) int { return strings.Compare(a.Target, b.Target) })
 	return out
 }
 

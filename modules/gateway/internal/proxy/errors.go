@@ -213,8 +213,8 @@ func connectFailureReason(err error) string {
 		return check.TLSFailureReason(err)
 	case isRefused:
 		return refused.reason
-	case errors.Is(err, registry.ErrElsewhere):
-		return registry.ErrElsewhere.Error()
+	case errors.Is(err, check.ErrElsewhere):
+		return check.ErrElsewhere.Error()
 	case errors.Is(err, errOwnPort):
 		return errOwnPort.Error()
 	case errors.Is(err, errNoHTTP2):

@@ -38,6 +38,7 @@ import (
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // grpcService is a gRPC server whose methods are named for what they do.
@@ -165,7 +166,7 @@ func requireStatus(t *testing.T, err error, code codes.Code, message string) {
 }
 
 // idleInstance returns the first instance of a route once no call is in flight: a client has its status a moment before.
-func (f *front) idleInstance(route string) (in gateway.Instance) {
+func (f *front) idleInstance(route string) (in gatewaystatus.Instance) {
 	f.t.Helper()
 	require.Eventually(f.t, func() bool {
 		for _, s := range f.router.Services() {

@@ -12,6 +12,7 @@ import (
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/registry"
+	"holon/transport/runtime/http/check"
 )
 
 // leased is a lease of an upstream.
@@ -95,7 +96,7 @@ func TestLeasesCannotReachForbiddenAddresses(t *testing.T) {
 	f.follow(leased("shop", "1", "1.0.0", u, func(i *registry.Instance) { i.Address = "0.0.0.0:" + i.Address[strings.LastIndex(i.Address, ":")+1:] }))
 	got := f.request("GET", "/shop", "")
 	require.Equal(t, http.StatusServiceUnavailable, got.code)
-	require.Contains(t, got.body, registry.ErrElsewhere.Error())
+	require.Contains(t, got.body, check.ErrElsewhere.Error())
 	require.Zero(t, u.count())
 }
 

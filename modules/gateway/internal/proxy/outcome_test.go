@@ -17,6 +17,7 @@ import (
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // deadUpstream returns an upstream that refuses connections. It has the port of an open client connection, because the system could
@@ -76,7 +77,7 @@ func TestEjectionLimitSpansVersions(t *testing.T) {
 		}
 	}
 	require.Equal(t, 5, failed)
-	require.NotEqual(t, gateway.Closed, f.router.Services()[0].Instances[0].Breaker, "open, or half-open a second later")
+	require.NotEqual(t, gatewaystatus.Closed, f.router.Services()[0].Instances[0].Breaker, "open, or half-open a second later")
 }
 
 // TestTLSFailureFailsOver checks that a request goes to another instance if the first has an invalid certificate.
@@ -106,7 +107,7 @@ func TestHandshakeThatTimesOut(t *testing.T) {
 		r.Upstreams = append(r.Upstreams, routes.Upstream{URL: "https://" + silent.Addr().String()})
 	}))
 	failed := func() bool {
-		return slices.ContainsFunc(f.router.Services()[0].Instances, func(i gateway.Instance) bool { return i.Failures > 0 })
+		return slices.ContainsFunc(f.router.Services()[0].Instances, func(i gatewaystatus.Instance) bool { return i.Failures > 0 })
 	}
 	for i := 0; i < 100 && !failed(); i++ {
 		require.Equal(t, 200, f.request("POST", "/s", "x").code)

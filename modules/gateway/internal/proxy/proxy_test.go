@@ -16,6 +16,7 @@ import (
 
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 func TestRequestsAreForwarded(t *testing.T) {
@@ -159,8 +160,8 @@ func TestRetryOnAnotherInstance(t *testing.T) {
 	for range 20 {
 		require.Equal(t, 200, f.request("POST", "/half", "body").code, "what nobody has got goes to another")
 	}
-	instances := func(route string) map[string]gateway.Instance {
-		byAddress := make(map[string]gateway.Instance)
+	instances := func(route string) map[string]gatewaystatus.Instance {
+		byAddress := make(map[string]gatewaystatus.Instance)
 		for _, s := range f.router.Services() {
 			for _, i := range s.Instances {
 				if s.Route == route {
@@ -185,11 +186,11 @@ func TestRetryOnAnotherInstance(t *testing.T) {
 			break // the gateway may try it again
 		}
 		require.Equal(t, 200, a.code)
-		require.Equal(t, gateway.Open, ejected.Breaker)
+		require.Equal(t, gatewaystatus.Open, ejected.Breaker)
 		require.Equal(t, int32(5), bad.Load(), "after five failures it is left alone")
 	}
 	require.False(t, ejected.Away)
-	state := func(i gateway.Instance) string { return fmt.Sprint(i.Breaker, " ", i.Away) }
+	state := func(i gatewaystatus.Instance) string { return fmt.Sprint(i.Breaker, " ", i.Away) }
 	require.Equal(t, "closed true", state(instances("half")[gone.URL]))
 	require.Equal(t, "closed false", state(instances("half")[good.URL]))
 	require.Equal(t, "closed false", state(instances("bad")[good.URL]))
@@ -358,7 +359,7 @@ func TestReload(t *testing.T) {
 	require.Equal(t, "on its way", (<-under).body)
 	for _, s := range f.router.Services() {
 		if s.Route == "b" {
-			require.GreaterOrEqual(t, s.Instances[0].Failures+map[gateway.Breaker]int{gateway.Open: 5, gateway.HalfOpen: 5}[s.Instances[0].Breaker], 5, "what is known of an instance stays")
+			require.GreaterOrEqual(t, s.Instances[0].Failures+map[gatewaystatus.Breaker]int{gatewaystatus.Open: 5, gatewaystatus.HalfOpen: 5}[s.Instances[0].Breaker], 5, "what is known of an instance stays")
 		}
 	}
 }
@@ -398,6 +399,6 @@ func TestClientThatHangsUp(t *testing.T) {
 	}
 	require.Eventually(t, func() bool {
 		i := f.router.Services()[0].Instances[0]
-		return i.InFlight == 0 && i.Failures == 0 && i.Breaker == gateway.Closed
+		return i.InFlight == 0 && i.Failures == 0 && i.Breaker == gatewaystatus.Closed
 	}, time.Minute, time.Millisecond)
 }

@@ -17,6 +17,7 @@ import (
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/registry"
 	"holon/transport/runtime/testkit/testenv"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // silentUpstream returns an address that does not respond to connection attempts, like a machine that is gone. It fills a socket's
@@ -49,13 +50,13 @@ func silentUpstream(t *testing.T) (u *upstream, wake func()) {
 }
 
 // instanceAt returns the gateway's state of an instance of its first route.
-func (f *front) instanceAt(u *upstream) gateway.Instance {
+func (f *front) instanceAt(u *upstream) gatewaystatus.Instance {
 	for _, i := range f.router.Services()[0].Instances {
 		if i.Address == u.URL {
 			return i
 		}
 	}
-	return gateway.Instance{}
+	return gatewaystatus.Instance{}
 }
 
 // TestSilentInstancesDelayNoRequest checks that background probes detect both the loss and the return of an instance.

@@ -18,6 +18,7 @@ import (
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/trust"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // Params are the dependencies of a Router.
@@ -297,7 +298,7 @@ type ServiceState struct {
 	// Retried counts the requests that were retried, and Ejected counts the ejections of instances.
 	Retried   uint64             `json:"retried"`
 	Ejected   uint64             `json:"ejected"`
-	Instances []gateway.Instance `json:"instances"`
+	Instances []gatewaystatus.Instance `json:"instances"`
 	// Why explains why the service has no instance. It is empty if Instances is not.
 	Why string `json:"why,omitempty"`
 }

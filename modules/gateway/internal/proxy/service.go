@@ -21,6 +21,7 @@ import (
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/trust"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // Service holds the instances that serve one route, with their load and health. It is safe for concurrent use. Requests read an
@@ -266,29 +267,29 @@ func (s *Service) hasHealthyRemoteInstance() bool {
 }
 
 // Instances returns the state of each instance, for status output.
-func (s *Service) Instances() []gateway.Instance {
+func (s *Service) Instances() []gatewaystatus.Instance {
 	now, m := time.Now(), s.snapshot.Load()
-	var out []gateway.Instance
+	var out []gatewaystatus.Instance
 	if live, healthy := s.localHandlerState(); live {
-		out = append(out, gateway.Instance{Address: "this node", Version: s.handlerModule.version, Here: true, Weight: 1, Last: !healthy, Breaker: gateway.Closed})
+		out = append(out, gatewaystatus.Instance{Address: "this node", Version: s.handlerModule.version, Here: true, Weight: 1, Last: !healthy, Breaker: gatewaystatus.Closed})
 	}
 	for _, v := range m.versions {
 		for _, st := range v.Set.States() {
-			out = append(out, gateway.Instance{Address: m.address(st.Instance), Version: v.Version, Weight: v.Weight, Last: st.Instance.Draining, Away: st.Away,
+			out = append(out, gatewaystatus.Instance{Address: m.address(st.Instance), Version: v.Version, Weight: v.Weight, Last: st.Instance.Draining, Away: st.Away,
 				Pulled: m.guard.Pulled(v.Version), InFlight: st.InFlight, Failures: st.Failures, Breaker: breakerState(st, now), Until: st.Until})
 		}
 	}
 	return out
 }
 
-func breakerState(s balance.State, now time.Time) gateway.Breaker {
+func breakerState(s balance.State, now time.Time) gatewaystatus.Breaker {
 	switch {
 	case s.Until.IsZero():
-		return gateway.Closed
+		return gatewaystatus.Closed
 	case now.Before(s.Until):
-		return gateway.Open
+		return gatewaystatus.Open
 	default:
-		return gateway.HalfOpen
+		return gatewaystatus.HalfOpen
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // drip writes pieces slowly, until it has written all or a write fails.
@@ -57,7 +58,7 @@ func TestSlowUploadsDoNotCountAgainstUpstream(t *testing.T) {
 	for _, s := range f.router.Services() {
 		for _, i := range s.Instances {
 			require.Zero(t, i.Failures)
-			require.Equal(t, gateway.Closed, i.Breaker)
+			require.Equal(t, gatewaystatus.Closed, i.Breaker)
 		}
 	}
 }

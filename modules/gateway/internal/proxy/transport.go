@@ -19,6 +19,7 @@ import (
 	"holon/modules/registry"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/http/check"
 )
 
 const (
@@ -62,7 +63,7 @@ func (c DialControl) checkConfiguredAddress(network, address string, raw syscall
 // checkRegisteredAddress validates the address of an instance that registered itself, at each dial. It refuses this node's own ports,
 // and the addresses that the service registry forbids.
 func (c DialControl) checkRegisteredAddress(network, address string, raw syscall.RawConn) error {
-	if err := registry.Reachable(network, address, raw); err != nil {
+	if err := check.Reachable(network, address, raw); err != nil {
 		return err
 	}
 	return c.checkConfiguredAddress(network, address, raw)

@@ -26,6 +26,7 @@ import (
 	"holon/modules/user"
 	"holon/transport/runtime/http/check"
 	"holon/transport/runtime/wake"
+	"holon/modules/registry/runtime/registryadmin"
 )
 
 const (
@@ -176,9 +177,9 @@ func (c *Core) Graph(context.Context, registry.GraphRequest) (registry.GraphRepl
 }
 
 // State returns the status of this registry node for operators.
-func (c *Core) State() registry.State {
+func (c *Core) State() registryadmin.State {
 	g := c.table.ExpiryGuardState()
-	s := registry.State{
+	s := registryadmin.State{
 		Leases: g.Total, Overdue: g.Overdue, Guard: g.Holding, Seq: c.catalog.Seq(), Learning: c.coverage.mayLackLeases(), Peers: c.replicator.States(),
 	}
 	if g.Holding {

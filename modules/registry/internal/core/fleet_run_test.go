@@ -12,6 +12,7 @@ import (
 	"holon/modules/registry/internal/core"
 	"holon/modules/registry/internal/lease"
 	"holon/transport/contract"
+	"holon/modules/registry/runtime/registryadmin"
 )
 
 func advanceTime(d time.Duration) { <-time.After(d) }
@@ -130,7 +131,7 @@ func TestGuardHolds(t *testing.T) {
 		put(t, a, 7)
 		advanceTime(time.Second)
 		require.Equal(t, map[string]int{"overdue": 999, "ready": 1}, countByState(t, b))
-		require.Equal(t, registry.Released{Ended: map[string]int{"a": 999, "b": 999}, Unasked: map[string]string{}}, a.Release(t.Context()))
+		require.Equal(t, registryadmin.Released{Ended: map[string]int{"a": 999, "b": 999}, Unasked: map[string]string{}}, a.Release(t.Context()))
 		require.Contains(t, f.logged(), "registry guard has ended")
 		advanceTime(time.Second)
 		for _, at := range []*core.Core{a, b} {

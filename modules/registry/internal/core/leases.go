@@ -12,6 +12,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/runtime/http/check"
 	"holon/transport/status"
+	"holon/modules/registry/runtime/registryadmin"
 )
 
 // Scope is the kind of API key scope that allows registering instances, as in registry:NAME.
@@ -181,8 +182,8 @@ func instanceNamesForLog(keys []lease.Key) (names []string) {
 const maxLoggedNames = 10
 
 // Release removes, on all registry nodes, the expired leases that were kept because most heartbeats stopped at once.
-func (c *Core) Release(ctx context.Context) registry.Released {
-	out := registry.Released{Ended: map[string]int{c.params.Node: c.table.RemoveOverdue()}, Unasked: make(map[string]string)}
+func (c *Core) Release(ctx context.Context) registryadmin.Released {
+	out := registryadmin.Released{Ended: map[string]int{c.params.Node: c.table.RemoveOverdue()}, Unasked: make(map[string]string)}
 	for _, result := range c.replicator.Broadcast(ctx, registry.SyncRequest{Release: true}) {
 		if result.Err != nil {
 			out.Unasked[result.Node] = result.Err.Error()

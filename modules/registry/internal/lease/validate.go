@@ -154,7 +154,7 @@ var (
 
 // normalizeAddress returns the canonical form of a host:port address. Registry nodes send health checks to it, so it must not be
 // unspecified (the node itself), multicast, broadcast, or link-local (such as the cloud metadata address 169.254.169.254). A host name
-// may still resolve to such an address, so the dialer checks again with registry.Reachable.
+// may still resolve to such an address, so the dialer checks again with check.Reachable.
 func normalizeAddress(address string) (string, error) {
 	if len(address) > registry.MaxAddress {
 		return "", errAddressFormat

@@ -13,6 +13,7 @@ import (
 	"holon/modules/registry"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
+	"holon/modules/registry/runtime/registryadmin"
 )
 
 const (
@@ -188,15 +189,15 @@ func ServeFetch(t Table, r registry.FetchRequest) registry.FetchReply {
 }
 
 // States returns the status of replication to each other registry node, sorted by name.
-func (rep *Replicator) States() []registry.PeerState {
+func (rep *Replicator) States() []registryadmin.PeerState {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
-	out := []registry.PeerState{}
+	out := []registryadmin.PeerState{}
 	for _, p := range rep.peers {
 		p.mu.Lock()
-		out = append(out, registry.PeerState{Node: p.Node, Behind: p.needsFullSync || p.sendingAll})
+		out = append(out, registryadmin.PeerState{Node: p.Node, Behind: p.needsFullSync || p.sendingAll})
 		p.mu.Unlock()
 	}
-	slices.SortFunc(out, func(a, b registry.PeerState) int { return strings.Compare(a.Node, b.Node) })
+	slices.SortFunc(out, func(a, b registryadmin.PeerState) int { return strings.Compare(a.Node, b.Node) })
 	return out
 }

@@ -9,6 +9,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/messaging/outlets"
 )
 
 // queue is a broker that sends its messages once.
@@ -67,8 +68,8 @@ func TestInletIsGone(t *testing.T) {
 func TestOutletIsGone(t *testing.T) {
 	t.Parallel()
 	program := handling(modules.Public(sent))
-	outlet := func(name string) []broker.Outlet {
-		return []broker.Outlet{{Name: name, Kind: "test", Topics: []string{sent.Name}, Target: deadTarget{}}}
+	outlet := func(name string) []outlets.Destination {
+		return []outlets.Destination{{Name: name, Kind: "test", Topics: []string{sent.Name}, Target: deadTarget{}}}
 	}
 	onEachEngine(t, func(t *testing.T, s *site) {
 		s.outlets = outlet("idle")
@@ -91,7 +92,7 @@ func TestOutletIsGone(t *testing.T) {
 func TestOutletIsLeftOut(t *testing.T) {
 	t.Parallel()
 	program := []modules.Module{handling(modules.Public(sent)), moduleOf("file")}
-	both := []broker.Outlet{
+	both := []outlets.Destination{
 		{Name: "books", Kind: "test", Topics: []string{sent.Name}, Target: deadTarget{}},
 		{Name: "ledger", Kind: "test", Topics: []string{sent.Name}, Target: deadTarget{}},
 	}

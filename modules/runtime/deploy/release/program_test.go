@@ -33,6 +33,7 @@ import (
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
+	"holon/modules/runtime/messaging/outlets"
 )
 
 // site runs the releases of a program on the same data, one after the other.
@@ -42,7 +43,7 @@ type site struct {
 	server  *moduledb.Server
 	accept  []string
 	inlets  []broker.Inlet
-	outlets []broker.Outlet
+	outlets []outlets.Destination
 	// placed names the modules of the node. If it is nil, the node has all.
 	placed []string
 	// warnings receives the log of the next release, if it is set.

@@ -62,12 +62,30 @@ type Usage struct {
 // always included, because other options may add members to it.
 func (u Usage) ExternalDependencies() (external []Key) {
 	for _, k := range u.unmetTakes {
-		isProvided := slices.Contains(u.visibleProvides, k) || slices.Contains(u.rawProvides, k.String())
+		isProvided := slices.Contains(u.visibleProvides, k) || u.RawProvides(k)
 		if (k.Group != "" || !isProvided) && !slices.Contains(external, k) {
 			external = append(external, k)
 		}
 	}
 	return external
+}
+
+// RawProvides reports whether a result of [Raw] provides the value, or adds to the value group.
+func (u Usage) RawProvides(k Key) bool {
+	if k.Group != "" {
+		return slices.Contains(u.rawProvides, fmt.Sprintf("%v[group = %q]", k.MemberType, k.Group))
+	}
+	return slices.Contains(u.rawProvides, k.String())
+}
+
+// LeftEmpty returns the optional values and the value groups that the options take, and to which they add nothing themselves.
+func (u Usage) LeftEmpty() []Key {
+	return slices.DeleteFunc(u.ExternalDependencies(), func(k Key) bool {
+		if k.Group != "" {
+			return slices.Contains(u.Provides, k) || u.RawProvides(k)
+		}
+		return !slices.Contains(u.Optional, k)
+	})
 }
 
 // InspectOptions returns which values the parts among the options need and provide, without running any constructor.

@@ -208,7 +208,7 @@ func TestOneRefusedRecipientStopsTheMail(t *testing.T) {
 	require.ErrorIs(t, err, mail.ErrUndeliverable)
 	require.ErrorContains(t, err, "no such mailbox: RECIPIENT-2")
 	require.NotRegexp(t, "(ada|unknown)@", err.Error())
-	require.NotContains(t, status.WithoutCause(err).Error(), server.Addr, "an HTTP client does not learn of the server")
+	require.NotContains(t, status.From(err).WithoutCause().Error(), server.Addr, "an HTTP client does not learn of the server")
 	require.Empty(t, server.Mails)
 }
 

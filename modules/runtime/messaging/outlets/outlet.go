@@ -20,7 +20,7 @@ import (
 
 // outlet sends one module's events to one external broker or webhook. Its field Topics lists only the topics of that module.
 type outlet struct {
-	broker.Outlet
+	Destination
 
 	env   broker.Env
 	store *eventlog.Log
@@ -40,10 +40,10 @@ type brokerSession struct {
 	since map[string]time.Time
 }
 
-func newOutlet(o broker.Outlet, public []string, p Params) *outlet {
+func newOutlet(o Destination, public []string, p Params) *outlet {
 	env := p.Env
 	env.Name, env.Log = o.Name, env.Log.With("outlet", o.Name)
-	return &outlet{Outlet: o, env: env, store: p.Store, publicTopics: public, source: cmp.Or(o.Source, "holon") + "/" + p.Module}
+	return &outlet{Destination: o, env: env, store: p.Store, publicTopics: public, source: cmp.Or(o.Source, "holon") + "/" + p.Module}
 }
 
 // open opens the broker's client, and subscribes to the topics that are sent to the broker.

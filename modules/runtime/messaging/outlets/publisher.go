@@ -25,7 +25,7 @@ type Params struct {
 	Public []contract.AnyTopic
 	// Outlets are all external brokers and webhooks to which the node sends events. New ignores an entry that has no topic of the
 	// module.
-	Outlets []broker.Outlet
+	Outlets []Destination
 	// Env is the environment, such as the logger, for the clients of the brokers and webhooks. Each client gets a copy with its own
 	// Name.
 	Env    broker.Env

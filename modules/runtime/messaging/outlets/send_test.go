@@ -17,6 +17,7 @@ import (
 	"holon/transport/events"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
+	"holon/modules/runtime/messaging/outlets"
 )
 
 var errBrokerDown = errors.New("dial amqp://holon:hunter2@127.0.0.1: connection refused")
@@ -67,7 +68,7 @@ func TestSendersLiveAsLongAsTheModule(t *testing.T) {
 	require.Equal(t, numbersBetween(0, 1), s.broker.versions("a"))
 
 	n, err = s.wire(t, func(p *kernel.Placement) {
-		p.Outlets = append(p.Outlets, broker.Outlet{Name: "later", Topics: []string{sold.Name}, Target: &fakeBroker{openErr: errBrokerDown}})
+		p.Outlets = append(p.Outlets, outlets.Destination{Name: "later", Topics: []string{sold.Name}, Target: &fakeBroker{openErr: errBrokerDown}})
 	})
 	require.NoError(t, err)
 	err = n.StartModules(t.Context(), "shop")

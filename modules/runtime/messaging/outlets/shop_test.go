@@ -31,6 +31,7 @@ import (
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/delivery/relay"
 	"holon/transport/runtime/testkit/testenv"
+	"holon/modules/runtime/messaging/outlets"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -98,7 +99,7 @@ func (s *shopFixture) wire(t testing.TB, changes ...func(*kernel.Placement)) (*n
 		}))
 	p := kernel.Placement{
 		All: kernel.OpenAll(shop), Placed: []string{"shop"}, Delivery: model.DefaultSettings(),
-		Outlets: []broker.Outlet{{Name: "far", Topics: []string{sold.Name}, Target: &s.broker}},
+		Outlets: []outlets.Destination{{Name: "far", Topics: []string{sold.Name}, Target: &s.broker}},
 	}
 	p.Delivery.MinFree, p.Delivery.Retry = 0, []time.Duration{time.Millisecond}
 	for _, change := range changes {

@@ -123,7 +123,7 @@ func (a attempt) judge(o outcome, now time.Time) stepRecord {
 	s.Status = Waiting
 	s.Error = oneLine(o.err.Error())
 	s.HasBug = isHopeless || errors.Is(o.err, panics.Err)
-	e := status.WithoutCause(o.err)
+	e := status.From(o.err).WithoutCause()
 	// A value that does not fit a database has passed the checks of the request that began the run. So it needs a fix and a retry.
 	isRefusal := slices.Contains(refusalCodes, e.Code) && e.Reason != unfit.Reason
 	// As in a job, an undeliverable mail is for an operator to see. A function that only returns the error would end the run unnoticed.

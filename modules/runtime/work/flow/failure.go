@@ -143,7 +143,7 @@ func (f *failure) addTree(err error) {
 	case *model.RefusedError: // it is an instruction for holon, which another step must not repeat
 		return
 	case *status.Error:
-		c.Status = status.WithoutCause(err)
+		c.Status = status.From(err).WithoutCause()
 	case interface{ Is(error) bool }:
 		pkg, _, _ := strings.Cut(strings.TrimPrefix(c.Type, "*"), ".")
 		f.IsOpaque = f.IsOpaque || !slices.Contains(standardPackages, pkg)
@@ -261,7 +261,7 @@ type stepError struct {
 
 // errorOf returns the error of a failed step.
 func errorOf(s *stepRecord, reportProblem func(string)) error {
-	refusal := status.WithoutCause(s.Refusal) // a copy
+	refusal := s.Refusal.WithoutCause() // a copy
 	if s.Failure == nil {
 		return refusal
 	}
@@ -271,7 +271,7 @@ func errorOf(s *stepRecord, reportProblem func(string)) error {
 	}
 	e.text = s.Error
 	if i := slices.IndexFunc(s.Failure.Causes, func(c cause) bool { return c.Status != nil }); i >= 0 {
-		e.status = status.WithoutCause(s.Failure.Causes[i].Status)
+		e.status = s.Failure.Causes[i].Status.WithoutCause()
 	}
 	return e
 }
@@ -334,7 +334,7 @@ func reasonToUndo(err error) (refusal *status.Error, reason error) {
 	case isFromStep && last.failure.IsUnknownOutcome && own == last.status:
 		return nil, errStepFailed(last.step, last.text)
 	case hasStatus:
-		return status.WithoutCause(err), err
+		return status.From(err).WithoutCause(), err
 	default:
 		return nil, err
 	}

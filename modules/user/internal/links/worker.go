@@ -42,7 +42,7 @@ var retryBackoff = wake.Backoff{Min: 5 * time.Second, Max: 10 * time.Minute}
 
 // errUnconfirmedAddress ends a reset mail as given up instead of dropping it unseen, because its owner needs an operator.
 var errUnconfirmedAddress = fmt.Errorf("%w: the address was set without the account's password; if it is the owner's, "+
-	"run holon user verify EMAIL and holon user resend EMAIL", user.ErrUndeliverable)
+	"run holon user verify EMAIL and holon user resend EMAIL", mail.ErrUndeliverable)
 
 // Worker sends the queued mails, one at a time. Each replica of the module runs one Worker.
 type Worker struct {
@@ -253,7 +253,7 @@ func (w *Worker) recordResult(ctx context.Context, a *sendAttempt, sendErr error
 	switch {
 	case stopping:
 		row.DueAt = now.UnixMicro()
-	case isUndeliverable(sendErr) || now.Sub(time.UnixMicro(a.row.QueuedAt)) >= maxRetryAge:
+	case errors.Is(sendErr, mail.ErrUndeliverable) || now.Sub(time.UnixMicro(a.row.QueuedAt)) >= maxRetryAge:
 		row.DueAt, row.GivenUp = now.Add(givenUpRetention).UnixMicro(), true
 		w.queue.metrics.countMail(kind, outcomeGivenUp)
 		log.ErrorContext(ctx, "mail given up", "hint", "holon user mail lists it, and holon user resend tries again")
@@ -266,9 +266,6 @@ func (w *Worker) recordResult(ctx context.Context, a *sendAttempt, sendErr error
 	return w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error { return q.FailMail(ctx, row) })
 }
 
-func isUndeliverable(err error) bool {
-	return errors.Is(err, user.ErrUndeliverable) || errors.Is(err, mail.ErrUndeliverable)
-}
 
 // recordSent removes a sent mail from the queue. The mail's link then replaces the account's older links of the same kind.
 func (a *sendAttempt) recordSent(ctx context.Context, q *db.Queries, now time.Time) error {

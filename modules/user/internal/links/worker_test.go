@@ -18,6 +18,7 @@ import (
 	"holon/modules/user/internal/links"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
+	"holon/modules/mail"
 )
 
 func TestRetriesAndGivingUp(t *testing.T) {
@@ -44,7 +45,7 @@ func TestRetriesAndGivingUp(t *testing.T) {
 		Kind: user.MailVerification, To: "ada@example.com", QueuedAt: (&testEnv{}).now(), Attempts: 11, Error: "panic: a fault of the program",
 	}}}, r.queue())
 
-	r.send = func(context.Context, user.Mail) error { return user.ErrUndeliverable }
+	r.send = func(context.Context, user.Mail) error { return mail.ErrUndeliverable }
 	r.requestToken(r.RequestReset, "ada@example.com")
 	require.EqualValues(t, 2, r.queue().GivenUp)
 	families, err := r.metrics.Gather()
@@ -115,7 +116,7 @@ func TestResendGivenUpMails(t *testing.T) {
 		require.EqualValues(t, len(want), reply.Queued)
 		require.ElementsMatch(t, want, summary(r.deliver()))
 	}
-	r.send = func(context.Context, user.Mail) error { return user.ErrUndeliverable }
+	r.send = func(context.Context, user.Mail) error { return mail.ErrUndeliverable }
 	for _, email := range []string{"ada@example.com", "bob@example.com"} {
 		r.account(email)
 		r.requestToken(r.RequestReset, email)
@@ -141,7 +142,7 @@ func TestIdleWorkerWritesNothing(t *testing.T) {
 	t.Parallel()
 	r := start(t, links.Settings{})
 	r.account("ada@example.com")
-	r.send = func(context.Context, user.Mail) error { return user.ErrUndeliverable }
+	r.send = func(context.Context, user.Mail) error { return mail.ErrUndeliverable }
 	r.requestToken(r.RequestReset, "ada@example.com")
 	changes := func() (n int) {
 		require.NoError(t, r.sql.Write(t.Context(), func(ctx context.Context, c sqlconn.DBTX) error {
@@ -245,7 +246,7 @@ func TestReplicas(t *testing.T) {
 	require.NoError(t, all[2].verify(tokenOf(mails[0])))
 	require.Empty(t, r.queue().Items)
 
-	w.send = func(context.Context, user.Mail) error { return user.ErrUndeliverable }
+	w.send = func(context.Context, user.Mail) error { return mail.ErrUndeliverable }
 	r.requestToken(r.RequestReset, "ada@example.com")
 	resent, err := r.ResendMail(t.Context(), user.ResendMailRequest{})
 	require.NoError(t, err)

@@ -264,7 +264,7 @@ func (c *boundCall[Req, Resp]) finishCall(ctx context.Context, m *callMetrics, s
 	var failure *status.Error
 	if err != nil {
 		if m == &c.remoteMetrics && isRemoteError(err) {
-			failure = status.WithoutCause(err) // the other node has already logged it
+			failure = status.From(err).WithoutCause() // the other node has already logged it
 		} else {
 			failure = c.d.errorForCaller(ctx, c.caller, c.method, err)
 		}

@@ -440,7 +440,7 @@ func (d *Dispatcher) elapsed() time.Duration { return time.Since(d.epoch) }
 // errorForCaller removes the wrapped cause from a handler's error, because the calling module must not see internal details. An
 // Internal error is logged first, so that its cause is not lost.
 func (d *Dispatcher) errorForCaller(ctx context.Context, caller contract.Caller, method string, err error) *status.Error {
-	e := status.WithoutCause(err)
+	e := status.From(err).WithoutCause()
 	if e.Code != status.Internal {
 		return e
 	}

@@ -44,18 +44,12 @@ func (d *Dispatcher) HandleRaw(name string, h wire.Handler) error {
 // nodes.
 var errNoOtherNodes = errors.New("this node is not connected to other nodes")
 
-// SendRaw sends bytes to a handler that was registered with HandleRaw on another node, and passes the reply to decodeReply. It picks
-// any instance of the module that name belongs to. It does not wait for an instance, and does not retry if the reply is lost.
+// SendRaw sends bytes to a handler that was registered with HandleRaw on another node, and passes the reply to decodeReply. It does not
+// wait for an instance, and does not retry if the reply is lost.
+//
+// All nodes choose the same instance of name's module for the same key, and use the next instance while the chosen one fails or drains.
+// An empty key allows any instance, and a key that is an instance's ID selects that instance.
 func (d *Dispatcher) SendRaw(
-	ctx context.Context, caller contract.Caller, name string, body []byte, decodeReply func(reply []byte) error,
-) error {
-	return d.SendRawFor(ctx, "", caller, name, body, decodeReply)
-}
-
-// SendRawFor sends bytes to a handler on another node as SendRaw does, but chooses the instance by key. All nodes choose the same
-// instance for the same key, and use the next instance while the chosen one fails or drains. An empty key allows any instance, and a
-// key that is an instance's ID selects that instance.
-func (d *Dispatcher) SendRawFor(
 	ctx context.Context, key string, caller contract.Caller, name string, body []byte, decodeReply func(reply []byte) error,
 ) error {
 	module := d.remoteModule(name)

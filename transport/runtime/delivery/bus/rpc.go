@@ -47,7 +47,7 @@ func (t rpcTransport) Instances(subscriber string) (ids []string) {
 }
 
 func (t rpcTransport) Send(ctx context.Context, instance, subscriber string, batch []byte, onResponse func([]byte) error) error {
-	return t.dispatcher.SendRawFor(ctx, cmp.Or(instance, t.affinity[subscriber]), contract.Node, batchMethod(subscriber), batch, onResponse)
+	return t.dispatcher.SendRaw(ctx, cmp.Or(instance, t.affinity[subscriber]), contract.Node, batchMethod(subscriber), batch, onResponse)
 }
 
 // NewTransport returns a transport that sends events over the node's RPC connections. remote is nil on a node without a cluster.

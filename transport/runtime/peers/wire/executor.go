@@ -134,7 +134,7 @@ func (t *callTask) respond(err error) {
 	switch {
 	case err != nil:
 		_, notBegun := errors.AsType[*notBegunError](err)
-		t.sendFrame(kindError, appendError(nil, status.WithoutCause(err), notBegun))
+		t.sendFrame(kindError, appendError(nil, status.From(err).WithoutCause(), notBegun))
 	case t.reply.Len() > maxFramePayload:
 		t.sendLargeReply()
 	default:

@@ -1,4 +1,5 @@
-package registry
+// Package registryadmin is what a node's admin API sees of the registry. Commands import it without linking the registry.
+package registryadmin
 
 import "context"
 

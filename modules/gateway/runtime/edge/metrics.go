@@ -6,6 +6,7 @@ import (
 
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // metricsCollector exports the state of the proxied services and the expiry of the certificates to Prometheus.
@@ -38,11 +39,11 @@ func (c metricsCollector) Collect(to chan<- prometheus.Metric) {
 	for _, s := range c.router.Services() {
 		to <- prometheus.MustNewConstMetric(retriedDesc, prometheus.CounterValue, float64(s.Retried), s.Route)
 		to <- prometheus.MustNewConstMetric(ejectedDesc, prometheus.CounterValue, float64(s.Ejected), s.Route)
-		by := make(map[gateway.Breaker]int)
+		by := make(map[gatewaystatus.Breaker]int)
 		for _, i := range s.Instances {
 			by[i.Breaker]++
 		}
-		for _, b := range []gateway.Breaker{gateway.Closed, gateway.Open, gateway.HalfOpen} {
+		for _, b := range []gatewaystatus.Breaker{gatewaystatus.Closed, gatewaystatus.Open, gatewaystatus.HalfOpen} {
 			to <- prometheus.MustNewConstMetric(instancesDesc, prometheus.GaugeValue, float64(by[b]), s.Route, string(b))
 		}
 	}

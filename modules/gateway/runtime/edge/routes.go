@@ -20,6 +20,7 @@ import (
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/http/httpapi"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // Routes controls the proxied routes of a running gateway: it starts, stops and reloads them, and reports their status.
@@ -32,6 +33,7 @@ type Routes struct {
 	roles *KnownRoles
 	// issuers holds the public keys of external token issuers. It is used here only for status reports.
 	issuers      *auth.Issuers
+	keys *auth.Keyring
 	certificates *acme.Manager
 	// ports has this node's ports. It is empty until the node starts.
 	ports                *kernel.Ports
@@ -45,6 +47,13 @@ type Routes struct {
 	handlerRoutes  []routes.Route
 	handlerOptions map[string]routes.HandlerOptions
 }
+
+// HasKeys reports whether the gateway can verify the user module's tokens without calling that module first.
+func (r *Routes) HasKeys() bool { return r.keys.HasKeys() }
+
+// HasCertificate reports whether the gateway has a TLS certificate for a host, or is configured to obtain a certificate for it. The
+// host must be in lower case, without a port.
+func (r *Routes) HasCertificate(host string) bool { return r.certificates.ServesHost(host) }
 
 // Routing holds the settings that a reload can change.
 type Routing struct {
@@ -73,8 +82,16 @@ func (r Routing) buildTable(program *routes.ModuleDefinedRoutes) (*routes.Table,
 type Diff = routes.Diff
 
 // Reload replaces the routes and rate limits. If it returns an error, nothing has changed. Requests in flight finish with the old
-// settings.
+// settings. A successful reload also retries failed certificate orders at once.
 func (r *Routes) Reload(to Routing) (Diff, error) {
+	diff, err := r.load(to)
+	if err == nil {
+		r.certificates.RetryFailedOrders()
+	}
+	return diff, err
+}
+
+func (r *Routes) load(to Routing) (Diff, error) {
 	table, err := to.buildTable(&routes.ModuleDefinedRoutes{ModuleRoutes: r.moduleRoutes(), Handlers: r.handlerRoutes, HandlerOptions: r.handlerOptions, CORS: to.CORS})
 	if err != nil {
 		return Diff{}, err
@@ -128,7 +145,7 @@ func (r *Routes) moduleRoutes() (all []routes.ModuleRoute) {
 
 // Find returns the status of the proxied route that would serve a request. It returns nil if there is none, or if a route that a
 // module declares in code takes precedence. path is escaped, as in a request line.
-func (r *Routes) Find(method, host, path string) *gateway.RouteState {
+func (r *Routes) Find(method, host, path string) *gatewaystatus.RouteState {
 	u, err := url.ParseRequestURI(path)
 	if err != nil {
 		return nil

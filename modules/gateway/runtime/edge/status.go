@@ -7,39 +7,32 @@ import (
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 	"holon/transport/runtime/http/httpapi"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
-// Status is the state of a gateway, as operators see it.
-type Status struct {
-	// Traffic has the request statistics by route and method.
-	Traffic []httpapi.Traffic `json:"traffic"`
-	// Routes lists the proxied routes, with the state of their instances.
-	Routes  []gateway.RouteState  `json:"routes"`
-	Crowds  []gateway.Crowd       `json:"crowds"`
-	Issuers []gateway.IssuerState `json:"issuers"`
-	// Certificates lists the certificates of the public port.
-	Certificates []gateway.Certificate `json:"certificates,omitempty"`
-}
 
 // Status returns the current state of the gateway.
-func (r *Routes) Status() Status {
-	return Status{Traffic: r.api.Traffic(), Routes: r.List(), Crowds: r.Crowds(), Issuers: r.issuers.IssuerStates(), Certificates: r.certificates.CertificateStates()}
+func (r *Routes) Status() gatewaystatus.Status {
+	return gatewaystatus.Status{
+		Traffic: r.api.Traffic(), Routes: r.List(), Crowds: r.Crowds(),
+		Issuers: r.issuers.IssuerStates(), Certificates: r.certificates.CertificateStates(),
+	}
 }
 
 // List returns the status of all routes, in the order of the table.
-func (r *Routes) List() []gateway.RouteState {
+func (r *Routes) List() []gatewaystatus.RouteState {
 	services := make(map[string]proxy.ServiceState)
 	for _, s := range r.router.Services() {
 		services[s.Route] = s
 	}
-	out := []gateway.RouteState{}
+	out := []gatewaystatus.RouteState{}
 	for _, c := range r.router.Table().Routes() {
 		s := services[c.Name]
 		module, service, access := "", c.Service, c.Auth
 		if c.ToModule {
 			module, service, access = c.Service, "", "the module's own"
 		}
-		out = append(out, gateway.RouteState{Name: c.Name, Hosts: c.Hosts, Methods: c.Methods, Path: c.Path, Module: module, Service: service,
+		out = append(out, gatewaystatus.RouteState{Name: c.Name, Hosts: c.Hosts, Methods: c.Methods, Path: c.Path, Module: module, Service: service,
 			Handler: c.ToHandler, GRPC: c.GRPC, Own: c.Implicit, Auth: access, Scope: c.APIKeyScope(),
 			RateLimit: r.guard.RateLimitNames(c), Priority: c.Priority, Roles: c.Roles, Scopes: c.Scopes,
 			Retried: s.Retried, Ejected: s.Ejected, Limited: r.guard.RateLimitedCount(c.Name), Shed: r.guard.OverloadRejectionCount(c.APIKeyScope()), Instances: s.Instances, Why: s.Why})
@@ -48,7 +41,7 @@ func (r *Routes) List() []gateway.RouteState {
 }
 
 // Crowds returns the current load and the concurrency limit of each module or service that has had a request.
-func (r *Routes) Crowds() []gateway.Crowd { return r.guard.ConcurrencyStates() }
+func (r *Routes) Crowds() []gatewaystatus.Crowd { return r.guard.ConcurrencyStates() }
 
 // Handled holds the request statistics of a module that is an http.Handler, since the gateway started.
 type Handled struct {

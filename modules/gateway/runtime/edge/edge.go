@@ -38,6 +38,7 @@ type Params struct {
 	// API configures the public HTTP API. New completes it with the gateway's own parts, and with a default title and description.
 	// API.Tracer is nil if tracing is off.
 	API          httpapi.Params
+	Keys *auth.Keyring
 	Issuers      *auth.Issuers
 	Certificates *acme.Manager
 	Node         modules.Node
@@ -118,7 +119,7 @@ func New(p Params) (*httpapi.API, *Routes, error) {
 	})
 	public.SetProxyRouter(router)
 	r := &Routes{
-		api: public, probe: probe, router: router, guard: g, issuers: p.Issuers, certificates: p.Certificates, ports: p.Node.Ports,
+		api: public, probe: probe, router: router, guard: g, keys: p.Keys, issuers: p.Issuers, certificates: p.Certificates, ports: p.Node.Ports,
 		roles: p.Roles, log: a.Log,
 		registryWatcher:      &registryWatcher{service: p.Registry, router: router, log: a.Log},
 		remoteHandlerWatcher: &remoteHandlerWatcher{mesh: p.Mesh, router: router},
@@ -133,7 +134,7 @@ func New(p Params) (*httpapi.API, *Routes, error) {
 	if err := errors.Join(a.Metrics.Register(metricsCollector{router, p.Certificates}), a.Metrics.Register(capacity.Collector(g.CapacityUsage))); err != nil {
 		return nil, nil, fmt.Errorf("register metrics of the gateway: %w", err)
 	}
-	_, err = r.Reload(p.Routing)
+	_, err = r.load(p.Routing)
 	return public, r, err
 }
 

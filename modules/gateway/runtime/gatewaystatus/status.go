@@ -1,6 +1,23 @@
-package gateway
+// Package gatewaystatus has the types in which a gateway reports its state to operators. Commands import it without linking the gateway.
+package gatewaystatus
 
-import "time"
+import (
+	"time"
+
+	"holon/transport/runtime/http/httpapi"
+)
+
+// Status is the state of a gateway, as operators see it.
+type Status struct {
+	// Traffic has the request statistics by route and method.
+	Traffic []httpapi.Traffic `json:"traffic"`
+	// Routes lists the proxied routes, with the state of their instances.
+	Routes  []RouteState  `json:"routes"`
+	Crowds  []Crowd       `json:"crowds"`
+	Issuers []IssuerState `json:"issuers"`
+	// Certificates lists the certificates of the public port.
+	Certificates []Certificate `json:"certificates,omitempty"`
+}
 
 // RouteState is the status of a route, as `routes ls` shows it.
 type RouteState struct {

@@ -1,26 +1,9 @@
 package broker
 
-// Outlet is the configuration for sending some topics to one broker or webhook. It holds one validated entry of the "outlets" setting.
-// Only holon itself uses this type.
-type Outlet struct {
-	Name string
-	// Topics lists the names of the topics that are sent to the broker, sorted. Each topic is in its module's Public list.
-	Topics []string
-	// Source is the prefix of each event's CloudEvents source attribute. It replaces "holon" in a source such as holon/order.
-	Source string
-	// MaxBacklog is the number of unsent events that each module keeps for this destination. If there are more, the oldest are
-	// dropped.
-	MaxBacklog int
-	// Kind is the type of broker, such as "kafka". Target holds the settings for that broker.
-	Kind   string
-	Target Target
-}
 
-// Subscriber returns the subscriber name under which the outbox stores and lists the events for this destination.
-func (o Outlet) Subscriber() string { return "outlet." + o.Name }
 
 // Inlet is the configuration for receiving messages from one broker or webhook. A module publishes the messages as its events. An
-// Inlet holds one validated entry of the "inlets" setting. Only holon itself uses this type.
+// Inlet holds one validated entry of the "inlets" setting. Tests give it to modulestest.Inlets.
 type Inlet struct {
 	Name string
 	// Module is the module that publishes the received messages as events. The module must list all their topics in modules.Inbound.
