@@ -9,11 +9,12 @@ import (
 	"net"
 	"slices"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/hashicorp/memberlist"
 
 	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/encoding/uuidv7"
 )
 
 // Module describes a module that this node runs.
@@ -102,7 +103,7 @@ func (p *Params) validateAndSetDefaults() error {
 	if err := validateName(p.Node); err != nil {
 		return fmt.Errorf("node: %w", err)
 	}
-	if id, err := uuid.Parse(p.Boot); err != nil || id.Version() != 7 || id.String() != p.Boot {
+	if id, err := uuid.Parse(p.Boot); err != nil || id.String() != p.Boot || uuidv7.Time(p.Boot).IsZero() {
 		return fmt.Errorf("boot %q is not a UUIDv7 in its usual form", p.Boot)
 	}
 	if err := validateAddr(p.Addr); p.Addr != "" && err != nil {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
@@ -122,7 +122,7 @@ func (s *kiosk) execute(t *testing.T, statement string, args ...any) {
 }
 
 func newJobContext(t *testing.T) context.Context {
-	return callctx.WithCause(t.Context(), uuid.Must(uuid.NewV7()).String())
+	return callctx.WithCause(t.Context(), uuid.NewV7().String())
 }
 
 func TestKeysSurviveMovedFields(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"testing/fstest"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
@@ -117,7 +117,7 @@ func startFailoverShop(t *testing.T, address string) *failoverShop {
 
 func (s *failoverShop) sell(ctx context.Context, key string) (id string, err error) {
 	id, _, err = idempotency.Do(ctx, s.replies, "till.sell", contract.Once{Key: key}, func(ctx context.Context) (string, error) {
-		id := uuid.NewString()
+		id := uuid.New().String()
 		return id, s.outbox.Publish(ctx, wasRungUp.Fact(tillSale{id}))
 	})
 	return id, err

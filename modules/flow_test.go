@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"uuid"
 
 	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
@@ -460,7 +460,7 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		}
 		x.start(func(r *steps.Run) error { return cmp.Or(x.do(r, "a"), body(r)) })
 		x.after(0, steps.Waiting, "a")
-		earlierEvent := callctx.WithCause(t.Context(), uuid.Must(uuid.NewV7()).String())
+		earlierEvent := callctx.WithCause(t.Context(), uuid.NewV7().String())
 		_, err := x.db.Exec(`UPDATE holon_flow_origin SET store_id = 'the store before the restore'`)
 		require.NoError(t, err)
 		require.Contains(t, x.after(2*time.Hour, steps.Parked, "a").Problem, "backup")

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"testing/fstest"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
@@ -100,7 +100,7 @@ func addStockRoutes(a *web.API, stock stockClient) {
 		web.Add(a, web.Route{Method: method, Path: "/stock/{skus}", ID: strings.ToLower(method), Keyed: true, Access: web.Public},
 			func(ctx context.Context, in *input) (*web.JSON[string], error) {
 				// The note differs in each repeat.
-				return web.Reply(reservation{SKUs: in.SKUs, Parts: in.Parts, Note: uuid.NewString(), Once: web.OnceOf(ctx)}.eachLine(ctx, stock))
+				return web.Reply(reservation{SKUs: in.SKUs, Parts: in.Parts, Note: uuid.New().String(), Once: web.OnceOf(ctx)}.eachLine(ctx, stock))
 			})
 	}
 }

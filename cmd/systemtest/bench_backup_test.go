@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"uuid"
 
 	"github.com/golang-jwt/jwt/v5"
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/backup/continuous/target/targettest"
@@ -147,7 +147,7 @@ func (s *backupBenchNode) placeOrders(b *testing.B, tokens []string, pace, lengt
 				}
 				<-time.After(due - time.Since(began))
 				r := newRequest(b, "POST", s.node.URL+"/orders", tokens[rand.N(len(tokens))], oneBookOrder)
-				r.Header.Set("Idempotency-Key", uuid.NewString())
+				r.Header.Set("Idempotency-Key", uuid.New().String())
 				resp, err := client.Do(r)
 				if err != nil {
 					b.Error(err)
@@ -189,15 +189,15 @@ func seedUsers(b *testing.B, path, dir string) []string {
 	require.NoError(b, db.QueryRow("SELECT id, private_key FROM signing_keys WHERE state = 'current'").Scan(&keyID, &key))
 	var tokens, accounts, customers []string
 	for range backupUsers {
-		id, now := uuid.Must(uuid.NewV7()).String(), time.Now()
+		id, now := uuid.NewV7().String(), time.Now()
 		token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.RegisteredClaims{
-			Issuer: user.Issuer, Audience: jwt.ClaimStrings{user.Audience}, Subject: id, ID: uuid.NewString(),
+			Issuer: user.Issuer, Audience: jwt.ClaimStrings{user.Audience}, Subject: id, ID: uuid.New().String(),
 			IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(time.Hour)),
 		})
 		token.Header["kid"] = keyID
 		signed, err := token.SignedString(ed25519.PrivateKey(key))
 		require.NoError(b, err)
-		hash := strings.Repeat(uuid.NewString(), 3)[:97]
+		hash := strings.Repeat(uuid.New().String(), 3)[:97]
 		tokens, customers = append(tokens, signed), append(customers, fmt.Sprintf("('%s', 1, false)", id))
 		accounts = append(accounts, fmt.Sprintf("('%[1]s', 'Ada Lovelace', '%[1]s@example.com', '%[1]s@example.com', '%s', false, 1, 1, 1)", id, hash))
 	}

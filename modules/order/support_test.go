@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
@@ -41,7 +41,7 @@ func public(n *modulestest.Node) order.Service {
 }
 
 // newUserID returns a unique ID, so that modes and tests share nothing by accident.
-func newUserID() string { return uuid.NewString() }
+func newUserID() string { return uuid.New().String() }
 
 // admin returns the context of an admin.
 func admin(t *testing.T) context.Context {

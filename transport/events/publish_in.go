@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"uuid"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -42,7 +43,7 @@ func (p DatabasePrefix) PublishIn(ctx context.Context, tx any, f contract.Fact) 
 	// The statement reads nothing, so it cannot cause a serialization failure. Package eventlog creates and empties the table.
 	insert := `INSERT INTO ` + schema + `.holon_staged (id, topic, key, version, schema, time, trace, cause, data)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`
-	args := []any{model.NewID(), e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, e.Data}
+	args := []any{uuid.NewV7().String(), e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, e.Data}
 	switch tx := tx.(type) {
 	case sqlTx:
 		_, err = tx.ExecContext(ctx, insert, args...)

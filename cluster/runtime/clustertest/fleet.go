@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/hashicorp/memberlist"
 	"github.com/stretchr/testify/require"
 
@@ -157,9 +157,6 @@ func Await(t testing.TB, timeout time.Duration, description string, condition fu
 	}
 	return time.Since(start)
 }
-
-// Boot returns a new boot id, the UUIDv7 that identifies one start of a process. It is greater than all earlier ids.
-func Boot() string { return uuid.Must(uuid.NewV7()).String() }
 
 // ID stores a cluster id in memory, for tests. It implements cluster.IDStore.
 type ID struct {

@@ -5,8 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/cmd/internal/terminal"
 )
@@ -134,12 +133,3 @@ func SuggestStartCommand(members MemberList, program, module, dataDir string, is
 	return StartCommandSuggestion{Command: program + " run -m " + module + joinFlag + dataDirFlag}
 }
 
-// BootTime returns when a node's process started, given the ID that the process generated at its start. It returns zero if the ID is
-// not a version 7 UUID, which contains a timestamp.
-func BootTime(bootID string) time.Time {
-	id, err := uuid.Parse(bootID)
-	if err != nil || id.Version() != 7 {
-		return time.Time{}
-	}
-	return time.Unix(id.Time().UnixTime()).UTC()
-}

@@ -3,16 +3,18 @@ package admin
 import (
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
+
+	"holon/transport/runtime/encoding/uuidv7"
 )
 
 func TestBootTime(t *testing.T) {
 	t.Parallel()
 	before := time.Now()
-	boot := uuid.Must(uuid.NewV7()).String()
-	require.WithinDuration(t, before, BootTime(boot), time.Since(before)+time.Second)
-	require.Zero(t, BootTime("boot"))
-	require.Zero(t, BootTime(uuid.NewString()))
+	boot := uuid.NewV7().String()
+	require.WithinDuration(t, before, uuidv7.Time(boot), time.Since(before)+time.Second)
+	require.Zero(t, uuidv7.Time("boot"))
+	require.Zero(t, uuidv7.Time(uuid.New().String()))
 }

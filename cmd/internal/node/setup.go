@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/cmd/internal/backup/topology"
 	"holon/cmd/internal/datadir"
@@ -133,10 +132,6 @@ func (s *nodeSetup) loadCredentials(ctx context.Context) (err error) {
 // newNodeIdentity returns the facts about the node that modules receive, such as its name and folders. They include a new boot ID, which
 // is unique to this start of the node.
 func newNodeIdentity(s *settings.Settings, dir *datadir.NodeDir) (modules.Node, error) {
-	bootID, err := uuid.NewV7()
-	if err != nil {
-		return modules.Node{}, fmt.Errorf("cannot generate a boot ID: %w", err)
-	}
 	roots, err := settings.LoadRootCAs(s)
 	if err != nil {
 		return modules.Node{}, err
@@ -147,7 +142,7 @@ func newNodeIdentity(s *settings.Settings, dir *datadir.NodeDir) (modules.Node, 
 	}
 	return modules.Node{
 		Server: server,
-		Name:   dir.Name, Program: s.Program.Name, Version: s.Program.Version, Boot: bootID.String(), DataDir: s.Config.Data.Dir, Dir: dir.Path, NewStores: s.NewStores,
+		Name:   dir.Name, Program: s.Program.Name, Version: s.Program.Version, Boot: uuid.NewV7().String(), DataDir: s.Config.Data.Dir, Dir: dir.Path, NewStores: s.NewStores,
 		Ports: new(kernel.Ports), HTTPAddr: s.Config.HTTP.Addr, Roots: roots,
 	}, nil
 }

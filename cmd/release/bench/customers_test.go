@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"github.com/golang-jwt/jwt/v5"
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/user"
@@ -24,9 +24,9 @@ func newCustomers(t testing.TB, count int, keyID string, key ed25519.PrivateKey)
 	customers := make([]customer, count)
 	now := time.Now()
 	for i := range customers {
-		id := uuid.Must(uuid.NewV7()).String()
+		id := uuid.NewV7().String()
 		token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.RegisteredClaims{
-			Issuer: user.Issuer, Audience: jwt.ClaimStrings{user.Audience}, Subject: id, ID: uuid.NewString(),
+			Issuer: user.Issuer, Audience: jwt.ClaimStrings{user.Audience}, Subject: id, ID: uuid.New().String(),
 			IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(time.Hour)),
 		})
 		token.Header["kid"] = keyID

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
@@ -38,7 +38,7 @@ func measureHandler(t testing.TB, pg *postgresServer, cfg systemConfig, accounts
 	for i := range list {
 		account := rand.N(accounts)
 		want[account]++
-		list[i] = fmt.Sprintf(`{"id":%q,"account":%d,"amount":1}`, uuid.Must(uuid.NewV7()), account)
+		list[i] = fmt.Sprintf(`{"id":%q,"account":%d,"amount":1}`, uuid.NewV7(), account)
 	}
 	startLoad(t, s.nodes, forCount(payments/paymentsPerRequest), func(c *client, i int) error {
 		return c.post("/payments/", "", "["+strings.Join(list[i*paymentsPerRequest:][:paymentsPerRequest], ",")+"]", http.StatusOK)

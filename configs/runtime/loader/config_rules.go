@@ -8,8 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/configs"
 	"holon/configs/runtime/settingtext"

@@ -7,8 +7,8 @@ import (
 	"os"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
@@ -90,7 +90,7 @@ func declaringModule() modules.Module {
 		_, err := db.ExecContext(ctx, `DELETE FROM invoices WHERE number = $1`, p.Number)
 		return err
 	}
-	isMember := func(_ context.Context, _ string, tenant uuid.UUID) bool { return tenant != uuid.Max }
+	isMember := func(_ context.Context, _ string, tenant uuid.UUID) bool { return tenant != uuid.Max() }
 	return modules.New(contract.Contract{Module: "invoice", Major: 1, Methods: []contract.Described{addInvoice}, Topics: []contract.AnyTopic{invoiceWasPaid}},
 		modules.Database(os.DirFS("testdata/invoices")), modules.Schedules(newSchedules),
 		modules.Inbound(invoiceWasPaid), modules.On(invoiceWasPaid, deletePaid),
@@ -115,7 +115,7 @@ func TestEachTenantHasItsOwnRows(t *testing.T) {
 	a, b := uuid.UUID{1}, uuid.UUID{2}
 	require.Contains(t, string(add(a, "1001").Body), "0 of 1")
 	require.Contains(t, string(add(b, "1001").Body), "0 of 1")
-	add(uuid.Max, "1001").Problem(t, http.StatusForbidden, "wrong_tenant")
+	add(uuid.Max(), "1001").Problem(t, http.StatusForbidden, "wrong_tenant")
 	n.Feed(t, invoiceWasPaid, "payment 1", Payment{b, "1001"})
 	n.Advance(t, 24*time.Hour)
 	require.Contains(t, string(add(a, "1002").Body), "1 of 2")

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
@@ -101,7 +101,7 @@ func markSentAsTenant(ctx context.Context, due Invoice, db *sql.DB) error {
 // invoiceModule makes every user a member of all tenants but one.
 func invoiceModule() modules.Module {
 	isMember := func(_ context.Context, userID string, tenant uuid.UUID) bool {
-		return userID != "" && tenant != uuid.Max
+		return userID != "" && tenant != uuid.Max()
 	}
 	return modules.New(contract.Contract{
 		Module: "invoice", Major: 1, Methods: []contract.Described{addInvoice, countInvoices}, Topics: []contract.AnyTopic{invoiceIsDue},
@@ -141,7 +141,7 @@ func TestTenantsWithoutDeclaration(t *testing.T) {
 				})
 			}
 			callers.Wait()
-			add(uuid.Max, "0", "").Problem(t, http.StatusForbidden, "wrong_tenant")
+			add(uuid.Max(), "0", "").Problem(t, http.StatusForbidden, "wrong_tenant")
 			require.Contains(t, string(add(uuid.UUID{1}, "0", "1/0").Body), uuid.UUID{1}.String(), "the stored reply")
 			add(uuid.UUID{0}, "0", "1/0").Problem(t, http.StatusUnprocessableEntity, "idempotency_key_reused")
 

@@ -3,8 +3,8 @@ package registryfx
 import (
 	"sync"
 	"sync/atomic"
+	"uuid"
 
-	"github.com/google/uuid"
 	"go.uber.org/fx"
 
 	"holon/modules"
@@ -23,14 +23,12 @@ type moduleStartIDGenerator struct{ seenBoots sync.Map }
 
 // next returns the id for a start of the registry module. The first start on a node uses the node's boot id, and each restart gets a
 // new id.
-func (r *moduleStartIDGenerator) next(n modules.Node) (moduleStartID, error) {
+func (r *moduleStartIDGenerator) next(n modules.Node) moduleStartID {
 	if _, again := r.seenBoots.LoadOrStore(n.Boot, true); !again {
-		return moduleStartID(n.Boot), nil
+		return moduleStartID(n.Boot)
 	}
-	id, err := uuid.NewV7()
-	return moduleStartID(id.String()), err
+	return moduleStartID(uuid.NewV7().String())
 }
-
 
 
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"go.uber.org/fx"
 
 	"holon/cluster"
@@ -17,6 +17,7 @@ import (
 	"holon/modules/registry/internal/replication"
 	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/wake"
+	"holon/transport/runtime/encoding/uuidv7"
 )
 
 // view supplies the registry with the cluster's modules and nodes. It reads this node's modules from the local status table, and the
@@ -89,7 +90,7 @@ func (v *view) Services() map[string][]registry.Instance {
 		}
 		for _, m := range n.Modules {
 			if v.IsModule(m.Name) { // Other names are not services, or are modules of another release that this node cannot call.
-				out[m.Name] = append(out[m.Name], v.instance(m.Name, n.Name, n.Boot, cmp.Or(m.Version, n.Version), n.Addr, moduleState(n, m).String(), startTimeFromBootID(n.Boot)))
+				out[m.Name] = append(out[m.Name], v.instance(m.Name, n.Name, n.Boot, cmp.Or(m.Version, n.Version), n.Addr, moduleState(n, m).String(), uuidv7.Time(n.Boot)))
 			}
 		}
 	}
@@ -171,7 +172,7 @@ func (v *view) ExpectsPeers() bool {
 		v.joinedAt = time.Now()
 	}
 	starting := slices.ContainsFunc(gossip.Nodes, func(n cluster.Node) bool {
-		awaited := time.Since(v.joinedAt) < concurrentStartWait || startTimeFromBootID(n.Boot).Before(startTimeFromBootID(gossip.Self.Boot))
+		awaited := time.Since(v.joinedAt) < concurrentStartWait || uuidv7.Time(n.Boot).Before(uuidv7.Time(gossip.Self.Boot))
 		m, ok := n.Module(registry.Contract.Module)
 		return ok && awaited && n.Name != gossip.Self.Name && moduleState(n, m) == cluster.Starting
 	})
@@ -208,12 +209,3 @@ func moduleState(n cluster.Node, m cluster.ModuleState) cluster.State {
 	return m.State
 }
 
-// startTimeFromBootID returns when a process started, to the millisecond. A boot id is a version 7 UUID, which contains its creation time. Any
-// other id gives the zero time.
-func startTimeFromBootID(boot string) time.Time {
-	id, err := uuid.Parse(boot)
-	if err != nil || id.Version() != 7 {
-		return time.Time{}
-	}
-	return time.Unix(id.Time().UnixTime()).UTC()
-}

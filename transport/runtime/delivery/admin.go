@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"uuid"
 
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery/model"
@@ -238,7 +239,7 @@ func (a *Admin) Replay(ctx context.Context, f model.Filter) (n int, replayID str
 	case f.Topic != "" && !slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == f.Topic }):
 		return 0, "", status.New(status.Invalid, "", "subscriber %s does not listen to topic %s", f.Subscriber, f.Topic)
 	}
-	replayID = model.NewID()
+	replayID = uuid.NewV7().String()
 	n, err = a.changeInEachOutbox(ctx, f, func(o *Outbox) (int, error) { return o.Replay(ctx, f.Subscriber, replayID, f) })
 	return n, replayID, err
 }

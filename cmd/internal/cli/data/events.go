@@ -7,8 +7,8 @@ import (
 	"io"
 	"slices"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/admin"

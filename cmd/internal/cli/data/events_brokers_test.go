@@ -14,8 +14,8 @@ import (
 	"testing"
 	"testing/fstest"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
@@ -105,7 +105,7 @@ func noting(name string, n int) modules.Module {
 			return []schedule.Schedule{{Name: name + ".note", Cron: "@every 876000h", Run: func(ctx context.Context) error {
 				return q.Write(ctx, func(ctx context.Context, _ sqlconn.DBTX) (err error) {
 					for i := 0; i < n && err == nil; i++ {
-						err = outbox.Publish(ctx, noted.Fact(note{uuid.NewString()}))
+						err = outbox.Publish(ctx, noted.Fact(note{uuid.New().String()}))
 					}
 					return err
 				})

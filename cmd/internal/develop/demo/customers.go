@@ -14,8 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/transport/runtime/wake"
 	"holon/transport/web"
@@ -208,7 +207,7 @@ func (c *Customers) sendWithRetries(ctx context.Context, caller *customer, metho
 			return err
 		}
 	}
-	key := uuid.NewString()
+	key := uuid.New().String()
 	for attempt := 0; ; attempt++ {
 		if attempt == 1 {
 			c.updateStats(func(t *RequestStats) { t.Retrying++ })

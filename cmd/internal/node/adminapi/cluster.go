@@ -18,6 +18,7 @@ import (
 	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
+	"holon/transport/runtime/encoding/uuidv7"
 )
 
 // ClusterHandler serves the routes that list the cluster's nodes and their status. It also shows which nodes the load balancer could
@@ -130,7 +131,7 @@ func (h *ClusterHandler) members() admin.MemberList {
 func newMember(n cluster.Node, state string) admin.Member {
 	m := admin.Member{
 		Node: n.Name, Boot: n.Boot, State: state, Modules: []admin.MemberModule{}, Address: n.Addr, Gossip: n.Gossip, Version: n.Version,
-		Started: admin.BootTime(n.Boot),
+		Started: uuidv7.Time(n.Boot),
 	}
 	for _, placed := range n.Modules {
 		if placed.Name != admin.NodeContract.Module {

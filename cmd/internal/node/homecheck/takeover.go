@@ -20,6 +20,7 @@ import (
 	"holon/modules/runtime/work/eventlog"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
+	"holon/transport/runtime/encoding/uuidv7"
 )
 
 // exportedEvent is the JSON form of an event in the file that exportEvents writes.
@@ -58,7 +59,7 @@ func describeModuleTakeover(ctx context.Context, taken *cluster.TakenError, data
 		text += fmt.Sprintf("    The cluster uses the data there, in store %s, which replaced the one here at %s (by a restore or with --new-store).\n",
 			winner.StoreID, time.Unix(int64(winner.Epoch), 0).UTC().Format(time.RFC3339))
 	} else {
-		since = admin.BootTime(lost.Boot)
+		since = uuidv7.Time(lost.Boot)
 		text += fmt.Sprintf("    The cluster uses the data there, in store %s. Both nodes ran the module since %s at the earliest.\n",
 			winner.StoreID, since.Format(time.RFC3339))
 	}

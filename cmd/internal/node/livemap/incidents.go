@@ -9,6 +9,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/transport/runtime/encoding/uuidv7"
 )
 
 // The list of incidents has at most maxIncidents entries, and none older than incidentRetention.
@@ -149,7 +150,7 @@ func (l *incidentLog) recordCounters(n nodeSample, now time.Time) {
 	// If gossip has shown the node's return, that entry has the same key and says more.
 	boot := n.counters.Boot
 	if n.counters.StartedAfterCrash && !slices.ContainsFunc(l.entries, func(e loggedIncident) bool { return e.key == boot && e.Failure }) {
-		addFailure(boot, admin.BootTime(boot), "node "+n.name+" started again after a crash")
+		addFailure(boot, uuidv7.Time(boot), "node "+n.name+" started again after a crash")
 	}
 	for _, s := range n.counters.FailedSchedules {
 		addFailure("schedule "+s.Name, s.At, s.Describe(n.name))

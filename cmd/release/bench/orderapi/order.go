@@ -8,8 +8,7 @@ import (
 	"io"
 	"net/http"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // Item is one line of an order.
@@ -65,11 +64,8 @@ func readOrder(r *http.Request, userID string) (*OrderRequest, error) {
 		}
 		o.Total += int64(i.Quantity) * int64(i.UnitPrice)
 	}
-	id, err := uuid.NewV7()
-	if err != nil {
-		return nil, err
-	}
-	o.ID = id.String()
+	o.ID = uuid.NewV7().String()
+	var err error
 	o.Response, err = json.Marshal(o.Order)
 	return o, err
 }

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 	"github.com/stretchr/testify/require"
 
@@ -141,7 +141,7 @@ func compareThroughput(b *testing.B, modules throughput, measure func(*testing.B
 }
 
 func benchChanges() (prefix string, sent history, changes []change) {
-	prefix, sent = uuid.NewString()[:8]+"/", history{}
+	prefix, sent = uuid.New().String()[:8]+"/", history{}
 	return prefix, sent, sent.nextN(benchVersions, numberedKeys(prefix, benchKeys)...)
 }
 

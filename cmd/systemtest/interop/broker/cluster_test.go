@@ -15,8 +15,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
@@ -161,7 +161,7 @@ func (c *cluster) sumMetric(t testing.TB, name, value string) (sum float64) {
 // publish publishes an event for each change, all in one transaction.
 func (c *cluster) publish(t testing.TB, topic string, changes ...change) {
 	t.Helper()
-	require.NoError(t, c.postPublishRequest(t.Context(), publishRequest{ID: uuid.NewString(), Topic: topic, Changes: changes}))
+	require.NoError(t, c.postPublishRequest(t.Context(), publishRequest{ID: uuid.New().String(), Topic: topic, Changes: changes}))
 }
 
 func (c *cluster) postPublishRequest(ctx context.Context, a publishRequest) error {

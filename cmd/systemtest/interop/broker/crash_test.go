@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/runtime/testkit/testenv"
@@ -134,7 +134,7 @@ func startLoad(t *testing.T, l *load) *load {
 			if l.paused.Load() {
 				continue
 			}
-			id, changes := uuid.NewString(), l.sent.nextN(3, keys[i%6*4:][:4]...)
+			id, changes := uuid.New().String(), l.sent.nextN(3, keys[i%6*4:][:4]...)
 			l.generated.Add(int64(len(changes)))
 			for try := 0; l.send(t.Context(), id, changes) != nil && t.Context().Err() == nil; try++ {
 				if try == 0 {

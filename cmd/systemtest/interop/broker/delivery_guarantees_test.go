@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"github.com/cloudevents/sdk-go/v2/event"
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/broker"
@@ -80,7 +80,7 @@ func (l *brokerLink) checkArrivesAsCloudEvent(t *testing.T) {
 
 func (l *brokerLink) checkOnlyConfiguredTopicIsSent(t *testing.T) {
 	const key = "inside"
-	undone := publishRequest{ID: uuid.NewString(), Topic: l.topic, Changes: []change{newChange(key, 101)}, RollBack: true}
+	undone := publishRequest{ID: uuid.New().String(), Topic: l.topic, Changes: []change{newChange(key, 101)}, RollBack: true}
 	require.ErrorContains(t, l.postPublishRequest(t.Context(), undone), errRolledBack.Error())
 	l.publish(t, privateTopic, newChange(key, 102))
 	l.publish(t, unnamedTopic, newChange(key, 103))

@@ -12,13 +12,13 @@ import (
 	"os"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/modules/user"
 	"holon/transport/contract"
 	"holon/transport/runtime/formats"
 	"holon/transport/status"
+	"holon/transport/runtime/encoding/uuidv7"
 )
 
 // maxRevocations is the default limit for stored revocations, which take about 300 bytes each.
@@ -49,10 +49,10 @@ func issueInfoFromClaims(c *claims) *tokenIssueInfo {
 	_ = json.Unmarshal(c.raw["sid"], &o.session) // the claim is optional
 	o.issuedAt = max(o.seq, c.IssuedAt.UnixMicro())
 	o.sessionOpenedAt = o.issuedAt
-	if id, err := uuid.Parse(o.session); err == nil {
+	if openedAt := uuidv7.Time(o.session); !openedAt.IsZero() {
 		// The session ID is a UUIDv7, whose timestamp has millisecond precision. Round the timestamp up. A password change revokes the
 		// old sessions and opens a new session at once, and the new session must not appear older than the revocation.
-		o.sessionOpenedAt = time.Unix(id.Time().UnixTime()).Add(time.Millisecond).UnixMicro()
+		o.sessionOpenedAt = openedAt.Add(time.Millisecond).UnixMicro()
 	}
 	return o
 }

@@ -2,8 +2,8 @@ package core_test
 
 import (
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
@@ -22,7 +22,7 @@ func TestUserEventsInAnyOrder(t *testing.T) {
 	s, p := openStore(t), &fakeUsers{reply: exists}
 	o := newCore(s, p, &factRecorder{}, newClock().now)
 	rapid.Check(t, func(rt *rapid.T) {
-		want := store.Customer{UserID: uuid.NewString()}
+		want := store.Customer{UserID: uuid.New().String()}
 		as := contract.WithPrincipal(t.Context(), contract.Principal{Subject: want.UserID})
 		hear := func(rt *rapid.T, handle handler) {
 			e := user.Changed{ID: want.UserID, Version: rapid.Int64Range(1, 9).Draw(rt, "version")}

@@ -5,8 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/modules/order"
 	"holon/modules/order/internal/store"
@@ -61,7 +60,7 @@ func (c *Core) Place(ctx context.Context, req order.PlaceRequest) (order.Result,
 // completeAndStoreOrder completes a new order, stores it and publishes its event. userExists is true if the caller has already checked
 // that the order's user exists.
 func (c *Core) completeAndStoreOrder(ctx context.Context, once contract.Once, o order.Order, userExists bool) (order.Result, error) {
-	o.ID, o.Status, o.Version = uuid.Must(uuid.NewV7()).String(), order.Created, 1
+	o.ID, o.Status, o.Version = uuid.NewV7().String(), order.Created, 1
 	o.CreatedAt = c.timestamp()
 	o.UpdatedAt = o.CreatedAt
 	result, err := c.updateOnce(ctx, order.Place.Name, once, func(ctx context.Context) (order.Order, error) {

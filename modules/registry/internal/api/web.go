@@ -7,8 +7,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/modules"
 	"holon/modules/registry"
@@ -22,7 +21,7 @@ import (
 
 // AddRoutes adds the registry's HTTP routes. They run on node n and call the registry through s.
 func AddRoutes(a *web.API, s registry.Service, n modules.Node, policy ReadPolicy) {
-	r := &routes{s, watch.New(s, uuid.NewString()[:8]), n.Ports, policy}
+	r := &routes{s, watch.New(s, uuid.New().String()[:8]), n.Ports, policy}
 	r.addReadRoutes(a)
 	r.addLeaseRoutes(a)
 	r.addWatchRoute(a)

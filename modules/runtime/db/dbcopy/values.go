@@ -10,8 +10,7 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/modules/runtime/db/portable"
 )

@@ -9,8 +9,8 @@ import (
 	"log/slog"
 	"slices"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/lock"
 
@@ -212,10 +212,7 @@ func (s *schemaSetup) hasAllMetadata(info schemaInfo) bool {
 // createMissingMetadata completes the setup of a schema in tx. It creates the schema itself, and holon's tables and rows, if info
 // shows them as missing.
 func (s *schemaSetup) createMissingMetadata(ctx context.Context, tx *sql.Tx, info schemaInfo) error {
-	id, err := uuid.NewV7()
-	if err != nil {
-		return err
-	}
+	id := uuid.NewV7()
 	if !info.exists {
 		if _, err := tx.ExecContext(ctx, `CREATE SCHEMA IF NOT EXISTS `+sqlconn.QuoteName(s.schema.name)); err != nil {
 			return err

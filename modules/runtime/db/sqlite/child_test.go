@@ -9,8 +9,8 @@ import (
 	"os/exec"
 	"sync"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/moduledb"
@@ -46,7 +46,7 @@ func runChild(part string, args []string) int {
 // writeAndPrint writes a row and prints the result. It returns false when the parent is gone.
 func writeAndPrint(s storagetest.Store) bool {
 	code := "ok"
-	if err := s.Insert(context.Background(), uuid.NewString(), "body"); err != nil {
+	if err := s.Insert(context.Background(), uuid.New().String(), "body"); err != nil {
 		code = status.From(err).Code.String()
 	}
 	_, err := fmt.Println(code)
@@ -58,7 +58,7 @@ func childWrites(s storagetest.Store) {
 	for range 16 {
 		wg.Go(func() {
 			for {
-				id := uuid.NewString()
+				id := uuid.New().String()
 				if err := s.Insert(context.Background(), id, "body of "+id); err != nil {
 					panic(err)
 				}

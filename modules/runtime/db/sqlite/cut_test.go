@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/moduledb"
@@ -162,14 +162,14 @@ func BenchmarkCommitAfterSnapshot(b *testing.B) {
 		c, err := moduledb.TakeCut(b.Context(), []*moduledb.DB{s.DB})
 		require.NoError(b, err)
 		for range 512 {
-			require.NoError(b, s.Insert(b.Context(), uuid.NewString(), strings.Repeat("x", 1<<20)))
+			require.NoError(b, s.Insert(b.Context(), uuid.New().String(), strings.Repeat("x", 1<<20)))
 		}
 		ctx, cancel := context.WithCancel(b.Context())
 		var writer sync.WaitGroup
 		writer.Go(func() {
 			for ctx.Err() == nil {
 				began := time.Now()
-				if err := s.Insert(b.Context(), uuid.NewString(), ""); err != nil {
+				if err := s.Insert(b.Context(), uuid.New().String(), ""); err != nil {
 					b.Error(err)
 				}
 				beside = max(beside, time.Since(began))
@@ -181,7 +181,7 @@ func BenchmarkCommitAfterSnapshot(b *testing.B) {
 		cancel()
 		writer.Wait()
 		began = time.Now()
-		require.NoError(b, s.Insert(b.Context(), uuid.NewString(), ""))
+		require.NoError(b, s.Insert(b.Context(), uuid.New().String(), ""))
 		first += time.Since(began)
 	}
 	b.ReportMetric(ended.Seconds()*1000/float64(b.N), "ms/close")

@@ -10,8 +10,7 @@ import (
 	"os"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/modules/runtime/db/engine"
 	"holon/modules/runtime/db/owntables"
@@ -129,10 +128,10 @@ func AssignNewID(ctx context.Context, path, module string, tx sqlconn.DBTX) (sto
 	default:
 		_, err = tx.ExecContext(ctx, `DELETE FROM holon_marks`)
 	}
-	id, idErr := uuid.NewV7()
-	if err = errors.Join(err, idErr); err != nil {
+	if err != nil {
 		return "", err
 	}
+	id := uuid.NewV7()
 	_, err = tx.ExecContext(ctx, `UPDATE holon_store SET store_id = $1, settled_at = NULL`, id.String())
 	return id.String(), err
 }

@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	codes "modernc.org/sqlite/lib"
 
 	"holon/modules/runtime/db/disk"
@@ -157,14 +157,11 @@ func (s *fileSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
 // writeIdentity creates the table holon_store in a new file, with the module's name and a new database ID. The caller must still
 // create holon's other metadata tables, holon_marks and holon_needs.
 func (s *fileSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*fileIdentity, error) {
-	id, err := uuid.NewV7()
-	if err != nil {
-		return nil, err
-	}
+	id := uuid.NewV7()
 	if _, err := tx.ExecContext(ctx, createIdentityTable); err != nil {
 		return nil, err
 	}
-	_, err = tx.ExecContext(ctx, `INSERT INTO holon_store (id, module, store_id, created_at) VALUES (1, $1, $2, $3)`,
+	_, err := tx.ExecContext(ctx, `INSERT INTO holon_store (id, module, store_id, created_at) VALUES (1, $1, $2, $3)`,
 		s.file.module, id.String(), time.Now().UnixMicro())
 	return &fileIdentity{storeID: id.String(), lacksMarks: true, lacksRequirements: true}, err
 }

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
@@ -100,7 +100,7 @@ func (s *site) wire(version string, all []modules.Module) (n *node, placed []str
 	if p.Placed == nil {
 		p.Placed = kernel.Names(kernel.OpenAll(all...))
 	}
-	own := modules.Node{Name: uuid.NewString(), Boot: uuid.NewString(), Version: version, DataDir: s.dir}
+	own := modules.Node{Name: uuid.New().String(), Boot: uuid.New().String(), Version: version, DataDir: s.dir}
 	own.Server = func(string) *moduledb.Server { return s.server }
 	log := slog.New(slog.NewTextHandler(cmp.Or(s.warnings, io.Discard), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	newMetrics := func() prometheus.Registerer { return prometheus.NewRegistry() }

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"testing/fstest"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
@@ -105,7 +105,7 @@ func (s *shopFixture) wire(t testing.TB, changes ...func(*kernel.Placement)) (*n
 	for _, change := range changes {
 		change(&p)
 	}
-	self := modules.Node{Name: "n1", Program: "test", Version: "1.2.3", Boot: uuid.NewString(), DataDir: s.dir}
+	self := modules.Node{Name: "n1", Program: "test", Version: "1.2.3", Boot: uuid.New().String(), DataDir: s.dir}
 	if s.database != "" {
 		database, err := postgres.Parse(s.database)
 		require.NoError(t, err)

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"testing/fstest"
 	"time"
+	"uuid"
 
 	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/prometheus/client_golang/prometheus"
@@ -310,7 +310,7 @@ func (b *holonBackend) handle(ctx context.Context, id string) error {
 func (b *holonBackend) deliver(_ context.Context, handlers []txFunc) []error {
 	messages := make([]*message.Message, len(handlers))
 	for i, handler := range handlers {
-		id := uuid.Must(uuid.NewV7()).String()
+		id := uuid.NewV7().String()
 		b.handlers.Store(id, handler)
 		defer b.handlers.Delete(id)
 		messages[i] = message.NewMessage(id, []byte(strconv.Quote(id)))
@@ -378,7 +378,7 @@ func (b relayedBackend) deliver(ctx context.Context, handlers []txFunc) []error 
 func (b relayedBackend) deliverOnKeys(ctx context.Context, keyCount int, handlers []txFunc) []error {
 	keys := make([]string, keyCount)
 	for i := range keys {
-		keys[i] = uuid.NewString()
+		keys[i] = uuid.New().String()
 	}
 	err := storage.Transact(ctx, b.teller, func(ctx context.Context) (err error) {
 		for i, handler := range handlers {

@@ -7,10 +7,10 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/encoding/uuidv7"
 )
 
 // eventIDGenerator assigns the ids of events and timers.
@@ -87,7 +87,7 @@ func (s *uuidSequence) increment() {
 // continueAfter makes all further ids greater than id.
 func (s *uuidSequence) continueAfter(id string) error {
 	u, err := uuid.Parse(id)
-	if err != nil || u.Version() != 7 || u.Variant() != uuid.RFC4122 {
+	if err != nil || uuidv7.Time(id).IsZero() {
 		return fmt.Errorf("%q is not a UUIDv7", id)
 	}
 	high, low := binary.BigEndian.Uint64(u[:8]), binary.BigEndian.Uint64(u[8:])

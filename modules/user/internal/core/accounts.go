@@ -6,6 +6,7 @@ import (
 	"errors"
 	"reflect"
 	"time"
+	"uuid"
 
 	"holon/modules/user"
 	"holon/transport/contract"
@@ -54,7 +55,7 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 	}
 	now := a.now()
 	account := Account{
-		ID: newID().String(), Name: req.Name, Email: email, PasswordHash: hash, Version: 1, CreatedAt: now, UpdatedAt: now,
+		ID: uuid.NewV7().String(), Name: req.Name, Email: email, PasswordHash: hash, Version: 1, CreatedAt: now, UpdatedAt: now,
 	}
 	var mailLimited bool
 	err = a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {

@@ -7,8 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -150,9 +149,6 @@ func parsePageRequest(list string, requestedLimit int, cursor string) (limit int
 	after, err = contract.DecodeCursor(list, cursor)
 	return limit, after, err
 }
-
-// newID returns a UUIDv7, so that IDs sort by the time of their creation. It cannot fail, because crypto/rand never does.
-func newID() uuid.UUID { return uuid.Must(uuid.NewV7()) }
 
 func randomBytes(size int) []byte {
 	b := make([]byte, size)

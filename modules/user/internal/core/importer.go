@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"uuid"
 
 	"holon/modules/user"
 	"holon/transport/contract"
@@ -171,7 +172,7 @@ func (m *Importer) toAccount(imported user.ImportedAccount, dropUnsupportedHash 
 	now := m.now()
 	roles := m.toOwnRoles(imported.Roles)
 	account := Account{
-		ID: cmp.Or(imported.ID, newID().String()), Name: cmp.Or(imported.Name, localPart), Email: email, Unused: true,
+		ID: cmp.Or(imported.ID, uuid.NewV7().String()), Name: cmp.Or(imported.Name, localPart), Email: email, Unused: true,
 		EmailVerified: imported.EmailVerified, Suspended: imported.Suspended, Admin: slices.Contains(roles, contract.RoleAdmin),
 		Version: 1, CreatedAt: cmp.Or(imported.CreatedAt.UTC().Truncate(time.Microsecond), now), UpdatedAt: now,
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/order"

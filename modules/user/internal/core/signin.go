@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"time"
+	"uuid"
 
 	"golang.org/x/text/unicode/norm"
 
@@ -120,7 +121,7 @@ func (s *Sessions) openSession(ctx context.Context, db AccountTables, pending *u
 	if err := s.pruneSessions(ctx, db, pending.account.ID, pending.issuedAt); err != nil {
 		return err
 	}
-	id := newID()
+	id := uuid.NewV7()
 	token := newRefreshToken(id)
 	session := Session{
 		ID: id.String(), CreatedAt: pending.issuedAt, UserID: pending.account.ID,

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	"uuid"
 
 	"holon/modules/user"
 	"holon/transport/status"
@@ -200,7 +201,7 @@ func (k *SigningKeys) isExpired(key SigningKey, now time.Time) bool {
 }
 
 func (k *SigningKeys) newKey(state string) SigningKey {
-	return SigningKey{ID: newID().String(), State: state, Private: ed25519.NewKeyFromSeed(randomBytes(ed25519.SeedSize)), CreatedAt: k.now()}
+	return SigningKey{ID: uuid.NewV7().String(), State: state, Private: ed25519.NewKeyFromSeed(randomBytes(ed25519.SeedSize)), CreatedAt: k.now()}
 }
 
 // publicKeys returns the public halves of the keys, without the keys that have expired since the last rotation.

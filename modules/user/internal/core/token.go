@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 	"time"
+	"uuid"
 
 	"github.com/golang-jwt/jwt/v5"
 
@@ -33,7 +34,7 @@ type unsignedToken struct {
 func (g unsignedToken) sign() (user.Session, error) {
 	token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, accessClaims{
 		RegisteredClaims: jwt.RegisteredClaims{
-			Issuer: user.Issuer, Audience: jwt.ClaimStrings{user.Audience}, Subject: g.account.ID, ID: newID().String(),
+			Issuer: user.Issuer, Audience: jwt.ClaimStrings{user.Audience}, Subject: g.account.ID, ID: uuid.NewV7().String(),
 			IssuedAt: jwt.NewNumericDate(g.issuedAt), ExpiresAt: jwt.NewNumericDate(g.expiresAt),
 		},
 		Roles: g.account.allRoles(), Session: g.sessionID, Revocation: g.revocationSeq,

@@ -9,12 +9,12 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/callhash"
+	"holon/transport/runtime/encoding/uuidv7"
 )
 
 // Source says who has started a piece of work. Its values are stored, and sent to other nodes.
@@ -79,8 +79,8 @@ func Of(ctx context.Context) *Scope {
 		return s
 	}
 	s := &Scope{IsBackground: true}
-	if id, err := uuid.Parse(callctx.CauseOf(ctx)); err == nil && id.Version() == 7 {
-		s.EventTime, _ = id.Time().UnixTime()
+	if publishedAt := uuidv7.Time(callctx.CauseOf(ctx)); !publishedAt.IsZero() {
+		s.EventTime = publishedAt.Unix()
 	}
 	return s
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"uuid"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/prometheus/client_golang/prometheus"
@@ -259,7 +260,7 @@ func (h *subscriberHandler) runParkedHook(ctx context.Context, e *model.Event, f
 		return failure
 	}
 	a := jobs.Attempt{Number: jobs.AttemptOf(ctx).Number, Last: true, Failure: jobs.FailureFor(failure).Reason}
-	receipt := model.Receipt{Subscriber: h.subscriber.Name + "#parked", Event: model.NewID()} // an event can be parked more than once
+	receipt := model.Receipt{Subscriber: h.subscriber.Name + "#parked", Event: uuid.NewV7().String()} // an event can be parked more than once
 	_, err := h.writer.runDetached(jobs.WithAttempt(ctx, a), receipt, true, func(ctx context.Context) (err error) {
 		defer model.RecoverPanic(&err)
 		return hook(ctx, e)

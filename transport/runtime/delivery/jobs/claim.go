@@ -6,8 +6,7 @@ import (
 	"runtime"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/wake"
@@ -50,7 +49,7 @@ type claimBatch struct {
 // NewClaimWriter returns a writer with a new holder's name. Its writes count in goroutines.
 func NewClaimWriter(store model.JobPort, log *slog.Logger, goroutines *wake.InFlight) *ClaimWriter {
 	return &ClaimWriter{
-		store: store, goroutines: goroutines, holder: uuid.NewString(), writing: make(chan struct{}, 1),
+		store: store, goroutines: goroutines, holder: uuid.New().String(), writing: make(chan struct{}, 1),
 		outage: model.NewOutageLogger(log, "the claims of jobs can be written again"),
 	}
 }

@@ -22,9 +22,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
@@ -236,10 +236,6 @@ func WithTrace(ctx context.Context, traceparent string) context.Context {
 	}
 	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": traceparent})
 }
-
-// NewID returns a new UUIDv7, for example to identify a replay. It cannot panic, because uuid.NewV7 fails only if crypto/rand does,
-// which never returns an error.
-func NewID() string { return uuid.Must(uuid.NewV7()).String() }
 
 // LogAttrs returns the log attributes that describe an event. The trace comes from the context.
 func LogAttrs(subscriber string, e *Event) []any {

@@ -5,8 +5,9 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
+	"holon/transport/runtime/encoding/uuidv7"
 )
 
 // A comparison is first logged when it has taken firstLogAfter, and then every logInterval. Most end sooner.
@@ -53,8 +54,8 @@ func (p *progressReporter) beginStep(step string) {
 func (p *progressReporter) advance(ctx context.Context, events int, lastID string) {
 	c := *p.current.Load()
 	c.Checked += events
-	if id, err := uuid.Parse(lastID); err == nil {
-		c.Reached = time.Unix(id.Time().UnixTime()).UTC()
+	if reached := uuidv7.Time(lastID); !reached.IsZero() {
+		c.Reached = reached
 	}
 	p.report(ctx, c)
 }

@@ -7,8 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery/model"
@@ -300,10 +299,10 @@ func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, tenan
 				return fmt.Errorf("encode %s: %w", f.Topic, err)
 			}
 			e := &model.Event{
-				ID: cmp.Or(eventID, uuid.Nil.String()), Topic: f.Topic, Key: tenant.Key(f.Key), Version: f.Version, Schema: f.Schema, Time: time.Now().UTC(), Data: data,
+				ID: cmp.Or(eventID, uuid.Nil().String()), Topic: f.Topic, Key: tenant.Key(f.Key), Version: f.Version, Schema: f.Schema, Time: time.Now().UTC(), Data: data,
 			}
 			model.SetEnvelope(e, model.Envelope{Values: tenant.AddTo("")})
-			deliveries[i] = model.Delivery{Replay: CurrentStatePrefix + model.NewID(), Event: e}
+			deliveries[i] = model.Delivery{Replay: CurrentStatePrefix + uuid.NewV7().String(), Event: e}
 		}
 		errs = append(errs, r.Send(ctx, deliveries))
 	}
@@ -340,7 +339,7 @@ func (r *Reconciler) redeliverLostEvents(ctx context.Context, from string) error
 	}
 	// The subscriber was restored. Events are not handled in the order of their ids, so the whole log has to be checked.
 	r.progress.beginStep(stepSubscriber)
-	replay, n := model.NewID(), 0
+	replay, n := uuid.NewV7().String(), 0
 	for after, more := "", true; more; {
 		page, last, err := r.findMissedDeliveries(ctx, after)
 		if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"uuid"
 
 	"holon/transport/runtime/delivery/model"
 )
@@ -22,7 +23,7 @@ type Responder struct {
 // NewResponder returns a Responder, which lets publishers repair a subscriber after a restore from a backup. forget is the
 // subscriber's modules.Forget handler. Call NewResponder before the subscriber handles any event.
 func NewResponder(ctx context.Context, subscriber string, inbox *model.Ports, forget func(context.Context, []string) error) (*Responder, error) {
-	r := &Responder{subscriber: subscriber, inbox: inbox, forget: forget, runPrefix: cmp.Or(inbox.Reconcile.StoreID(), model.NewID())}
+	r := &Responder{subscriber: subscriber, inbox: inbox, forget: forget, runPrefix: cmp.Or(inbox.Reconcile.StoreID(), uuid.NewV7().String())}
 	return r, r.setCheckpointToNewestEvent(ctx, "")
 }
 
@@ -98,7 +99,7 @@ func (r *Responder) setCheckpointToNewestEvent(ctx context.Context, epoch string
 // with a log from another backup. The record also changes the version that responses report, so every other publishing node checks the
 // subscriber again.
 func (r *Responder) callForgetHandler(ctx context.Context, req model.ReconcileRequest, epoch string) error {
-	id := model.NewID()
+	id := uuid.NewV7().String()
 	if err := r.inbox.Reconcile.SetCheckpoint(ctx, lastRepairCheckpointName(r.subscriber), id, epoch); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+	"uuid"
 
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
@@ -110,7 +111,7 @@ type sharedSubscriber struct {
 
 func newLeaseCoordinator(cfg *Config, draining *atomic.Bool, outlets map[string]*outlet) *leaseCoordinator {
 	return &leaseCoordinator{
-		cfg: cfg, draining: draining, id: cmp.Or(cfg.Boot, model.NewID()), subscribers: make(map[string]*sharedSubscriber), outlets: outlets,
+		cfg: cfg, draining: draining, id: cmp.Or(cfg.Boot, uuid.NewV7().String()), subscribers: make(map[string]*sharedSubscriber), outlets: outlets,
 		outage: model.NewOutageLogger(cfg.Log, "the event log is reachable again"),
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	"uuid"
 
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery/model"
@@ -193,7 +194,7 @@ func (r *cursorReader) onRetry(ids map[int64]bool) {
 	q := r.queue
 	q.mu.Lock()
 	r.generation++
-	q.lastRetryCommand = model.NewID()
+	q.lastRetryCommand = uuid.NewV7().String()
 	queued := q.keys.resetAttempts(ids)
 	q.readBackoff.skipPause()
 	if q.anyGroupBacksOff() {

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
@@ -54,8 +54,7 @@ func newRequestObserver(p Params) requestObserver {
 func (o *requestObserver) beginRequest(w *response, r *http.Request) context.Context {
 	state := &w.state
 	state.start, state.route, state.log = time.Now(), routestats.NoRoute, o.log
-	id, _ := uuid.NewV7() // sorts by time; without randomness it is the nil UUID, and the request is served anyway
-	state.id = id.String()
+	state.id = uuid.NewV7().String() // sorts by time
 	header, values := w.Header(), []string{"nosniff", state.id} // one allocation for both
 	state.hostNosniff = header["X-Content-Type-Options"]
 	state.hostRequestID = header[RequestIDHeader]
