@@ -37,7 +37,7 @@ type callingPeer struct {
 
 // mayCall is the expected rule: the method allows the caller, and the peer can prove that it is that caller.
 func (a callingPeer) mayCall(m contract.Info, c contract.Caller) bool {
-	speaks := slices.Contains(a.Modules, string(c)) || c == contract.Node && (a.Operator || m.Looks)
+	speaks := slices.Contains(a.Modules, string(c)) || c == contract.Node && (a.Operator || m.OpenToAllNodes)
 	return m.Allows(c) && (a.trustedAsLocal || speaks)
 }
 

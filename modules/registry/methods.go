@@ -4,13 +4,13 @@ import "holon/transport/contract"
 
 // The methods behind [Service], each with the callers that may use it.
 var (
-	List = contract.Method[ListRequest, ListReply]{Name: "registry.list", Idempotent: true, Looks: true,
+	List = contract.Method[ListRequest, ListReply]{Name: "registry.list", Idempotent: true, OpenToAllNodes: true,
 		Callers: []contract.Caller{contract.Gateway, contract.Node}}
 	Get = contract.Method[GetRequest, Listing]{Name: "registry.get", Idempotent: true,
 		Callers: []contract.Caller{contract.Gateway}}
 	Nodes = contract.Method[NodesRequest, NodesReply]{Name: "registry.nodes", Idempotent: true,
 		Callers: []contract.Caller{contract.Gateway}}
-	Graph = contract.Method[GraphRequest, GraphReply]{Name: "registry.graph", Idempotent: true, Looks: true,
+	Graph = contract.Method[GraphRequest, GraphReply]{Name: "registry.graph", Idempotent: true, OpenToAllNodes: true,
 		Callers: []contract.Caller{contract.Gateway, contract.Node}}
 	Put = contract.Method[PutRequest, Lease]{Name: "registry.put", Idempotent: true,
 		Callers: []contract.Caller{contract.Gateway}}

@@ -28,17 +28,17 @@ type Method[Req, Resp any] struct {
 	Idempotent bool
 	// Callers lists the callers that may call the method. A program can add more with modules.Module.Allow and modules.Module.Grant.
 	Callers []Caller
-	// Looks marks a read-only method that shows state to operators, and whose reply every node may see. Any node of the cluster may
+	// OpenToAllNodes marks a read-only method that shows state to operators, and whose reply every node may see. Any node of the cluster may
 	// call such a method, with [Node] as the caller. Even a node that may not send commands to other nodes can do so.
 	//
-	// If the method does change something, it must check its caller with dispatch.PeerOf.
-	Looks bool
+	// If the method does change something, it must check its caller with the identity of the calling node.
+	OpenToAllNodes bool
 }
 
 // Info returns the method's description without type parameters.
 func (m Method[Req, Resp]) Info() Info {
 	return Info{
-		Name: m.Name, Idempotent: m.Idempotent, Callers: slices.Clone(m.Callers), Looks: m.Looks,
+		Name: m.Name, Idempotent: m.Idempotent, Callers: slices.Clone(m.Callers), OpenToAllNodes: m.OpenToAllNodes,
 		Req: reflect.TypeFor[Req](), Resp: reflect.TypeFor[Resp](),
 	}
 }
@@ -48,7 +48,7 @@ type Info struct {
 	Name       string
 	Idempotent bool
 	Callers    []Caller
-	Looks      bool
+	OpenToAllNodes      bool
 	Req, Resp  reflect.Type
 }
 

@@ -12,8 +12,8 @@ import (
 // right to command other nodes. Instead, an operator first registers the move at the target with a [PrepareMoveRequest]. The target
 // accepts messages only for that move, and only from its source.
 var (
-	MethodMoveMessage = contract.Method[MoveMessage, MoveAck]{Name: "node.move", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
-	MethodMoveQuery   = contract.Method[MoveOutcomeRequest, MoveOutcomeReply]{Name: "node.moved", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
+	MethodMoveMessage = contract.Method[MoveMessage, MoveAck]{Name: "node.move", Idempotent: true, OpenToAllNodes: true, Callers: []contract.Caller{contract.Node}}
+	MethodMoveQuery   = contract.Method[MoveOutcomeRequest, MoveOutcomeReply]{Name: "node.moved", Idempotent: true, OpenToAllNodes: true, Callers: []contract.Caller{contract.Node}}
 )
 
 // MovePeerClient is the client with which a node calls the other node while a module moves between them.

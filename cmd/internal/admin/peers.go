@@ -17,14 +17,14 @@ var NodeContract = contract.Contract{Module: string(contract.Node), Major: 1, Me
 	MethodStatus, MethodCounters, MethodEvents, MethodDrain, MethodUndrain, MethodForwardRead, MethodForwardCommand, MethodMoveMessage, MethodMoveQuery,
 }}
 
-// The methods that nodes call on each other for an operator. Any node may call a method whose field Looks is true. The other methods
+// The methods that nodes call on each other for an operator. Any node may call a method whose field OpenToAllNodes is true. The other methods
 // need a certificate with the right to command other nodes.
 var (
-	MethodStatus         = contract.Method[StatusRequest, NodeStatus]{Name: "node.status", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
-	MethodCounters       = contract.Method[CountersRequest, NodeCounters]{Name: "node.pulse", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
+	MethodStatus         = contract.Method[StatusRequest, NodeStatus]{Name: "node.status", Idempotent: true, OpenToAllNodes: true, Callers: []contract.Caller{contract.Node}}
+	MethodCounters       = contract.Method[CountersRequest, NodeCounters]{Name: "node.pulse", Idempotent: true, OpenToAllNodes: true, Callers: []contract.Caller{contract.Node}}
 	MethodDrain          = contract.Method[DrainRequest, DrainReply]{Name: "node.drain", Idempotent: true, Callers: []contract.Caller{contract.Node}}
-	MethodEvents         = contract.Method[EventsRequest, EventsReply]{Name: "node.events", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
-	MethodForwardRead    = contract.Method[ForwardedRequest, ForwardedReply]{Name: "node.desk", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
+	MethodEvents         = contract.Method[EventsRequest, EventsReply]{Name: "node.events", Idempotent: true, OpenToAllNodes: true, Callers: []contract.Caller{contract.Node}}
+	MethodForwardRead    = contract.Method[ForwardedRequest, ForwardedReply]{Name: "node.desk", Idempotent: true, OpenToAllNodes: true, Callers: []contract.Caller{contract.Node}}
 	MethodForwardCommand = contract.Method[ForwardedRequest, ForwardedReply]{Name: "node.command", Callers: []contract.Caller{contract.Node}}
 	MethodUndrain        = contract.Method[UndrainRequest, UndrainReply]{Name: "node.undrain", Idempotent: true, Callers: []contract.Caller{contract.Node}}
 )

@@ -77,7 +77,7 @@ func TestRelayBacksOff(t *testing.T) {
 		require.LessOrEqual(t, slices.Max(asked), relay.BatchSize)
 		state := office.RelayStates()[0]
 		require.Equal(t, []string{"shop", "till.ledger"}, []string{state.Module, state.Subscriber})
-		require.True(t, state.Resting)
+		require.True(t, state.IsPaused)
 		require.Equal(t, "storage_full: no room", state.Reason)
 		require.WithinDuration(t, began, state.Since, time.Second)
 		require.WithinDuration(t, time.Now(), state.Until, 12*time.Second)
@@ -115,7 +115,7 @@ func TestUnavailablePostponesOnlyItsEvent(t *testing.T) {
 		h.startOutbox(t)
 		advance(saveTime)
 		h.requireOrder(t, 3*19)
-		require.False(t, h.outbox.RelayStates()[0].Resting)
+		require.False(t, h.outbox.RelayStates()[0].IsPaused)
 	})
 }
 
@@ -132,7 +132,7 @@ func TestOvertakenEventBacksOffAlone(t *testing.T) {
 		h.run(t)
 		h.sell(t, sale{Key: "stuck", Version: 1})
 		advance(time.Minute)
-		require.True(t, h.outbox.RelayStates()[0].Resting)
+		require.True(t, h.outbox.RelayStates()[0].IsPaused)
 		h.sell(t, sale{Key: "a", Version: 1})
 		advance(12*time.Second + saveTime)
 		h.requireOrder(t, 1)
@@ -141,7 +141,7 @@ func TestOvertakenEventBacksOffAlone(t *testing.T) {
 			h.sell(t, sale{Key: "a", Version: v})
 			advance(saveTime)
 			h.requireOrder(t, int(v))
-			require.False(t, h.outbox.RelayStates()[0].Resting)
+			require.False(t, h.outbox.RelayStates()[0].IsPaused)
 		}
 		require.Len(t, h.entries(t, model.Waiting), 1)
 	})
@@ -202,7 +202,7 @@ func TestFewSuccessesKeepTheBackoff(t *testing.T) {
 		advance(12 * time.Second)
 		h.requireOrder(t, 1)
 		require.LessOrEqual(t, len(widths()), 1+relay.MaxSends+1, "one was taken, the others were not, and the line rests as long as before")
-		require.True(t, h.outbox.RelayStates()[0].Resting)
+		require.True(t, h.outbox.RelayStates()[0].IsPaused)
 	})
 }
 
@@ -258,6 +258,6 @@ func TestReasonOfABackoff(t *testing.T) {
 		_, err := h.outbox.Drop(t.Context(), model.Filter{})
 		require.NoError(t, err)
 		advance(15 * time.Second)
-		require.False(t, h.outbox.RelayStates()[0].Resting, "nothing waits")
+		require.False(t, h.outbox.RelayStates()[0].IsPaused, "nothing waits")
 	})
 }

@@ -41,12 +41,12 @@ func TestJobsThatWaitAsideBackOffLikeOthers(t *testing.T) {
 				advance(10 * time.Second)
 			}
 			calls = failures.Load()
-			require.True(t, h.outbox.RelayStates()[0].Resting)
+			require.True(t, h.outbox.RelayStates()[0].IsPaused)
 			healthy := len(h.postings(t))
 			isOver.Store(true)
 			advance(15 * time.Second)
 			require.Len(t, h.postings(t), healthy+waiting)
-			require.False(t, h.outbox.RelayStates()[0].Resting)
+			require.False(t, h.outbox.RelayStates()[0].IsPaused)
 		})
 		return calls
 	}

@@ -308,7 +308,7 @@ func TestStopEndsJobs(t *testing.T) {
 	h.sell(t, sale{Key: "key", Version: 1})
 	require.Eventually(t, func() bool { return w.counts()[0] == 1 }, time.Minute, time.Millisecond)
 	h.consumer.Stop()
-	require.Eventually(t, func() bool { return h.outbox.RelayStates()[0].Resting }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { return h.outbox.RelayStates()[0].IsPaused }, time.Minute, time.Millisecond)
 	h.outbox.Stop()
 	require.Zero(t, h.entries(t, model.Waiting)[0].Attempts)
 }

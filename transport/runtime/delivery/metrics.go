@@ -154,7 +154,7 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 		gauge(m.diskFree, float64(disk.Free), o.module)
 		gauge(m.writeDelay, time.Duration(o.backlog.writeDelay.Load()).Seconds(), o.module)
 		for _, l := range o.RelayStates() {
-			gauge(m.paused, boolToFloat(l.Resting), o.module, l.Subscriber)
+			gauge(m.paused, boolToFloat(l.IsPaused), o.module, l.Subscriber)
 		}
 		for _, b := range o.backlog.lastCount() {
 			age := 0.0

@@ -186,11 +186,11 @@ func TestLogThatCannotBeRead(t *testing.T) {
 				h.startOutbox(t)
 				advance(saveTime)
 				state := h.outbox.RelayStates()[0]
-				require.True(t, state.Resting)
+				require.True(t, state.IsPaused)
 				require.Equal(t, "could not read "+name+": a bad sector", state.Reason)
 				advance(3 * time.Second)
 				h.requireOrder(t, 1)
-				require.False(t, h.outbox.RelayStates()[0].Resting)
+				require.False(t, h.outbox.RelayStates()[0].IsPaused)
 				require.Len(t, h.logs.of("could not read "+name), 1, "told when it begins")
 				require.Len(t, h.logs.of(name+" can be read again"), 1, "and when it is over")
 				require.Empty(t, h.entries(t, model.Retrying), "nobody has refused it")

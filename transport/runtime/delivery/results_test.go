@@ -104,7 +104,7 @@ func TestTooManyUnsavedResults(t *testing.T) {
 		advance(10 * time.Minute)
 		require.LessOrEqual(t, len(h.logs.of("could not save the results of deliveries; the events are sent again unless a later try succeeds")), 11, "a line a minute")
 		state := h.outbox.RelayStates()[0]
-		require.True(t, state.Resting)
+		require.True(t, state.IsPaused)
 		require.Equal(t, "could not save the results of deliveries: a bad sector", state.Reason)
 		require.GreaterOrEqual(t, int(handed.Load()), relay.MaxUnsavedResults)
 		require.LessOrEqual(t, int(handed.Load()), relay.MaxUnsavedResults+relay.MaxSends*relay.BatchSize)
@@ -112,6 +112,6 @@ func TestTooManyUnsavedResults(t *testing.T) {
 		advance(10 * time.Second)
 		require.EqualValues(t, keys*transactions, handed.Load())
 		require.Zero(t, h.countOpen(t))
-		require.False(t, h.outbox.RelayStates()[0].Resting)
+		require.False(t, h.outbox.RelayStates()[0].IsPaused)
 	})
 }

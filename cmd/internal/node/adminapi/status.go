@@ -103,7 +103,7 @@ func moduleProblems(module string, faults map[string]error, relays []relay.Relay
 		}
 	}
 	for _, relay := range relays {
-		if relay.Module == module && relay.Resting {
+		if relay.Module == module && relay.IsPaused {
 			problems = append(problems, fmt.Sprintf("its events have been waiting for %s since %s: %s", relay.Subscriber, relay.Since.UTC().Format(time.RFC3339), relay.Reason))
 		}
 	}

@@ -88,7 +88,7 @@ func TestReplicasGetTheOutletOneAfterTheOther(t *testing.T) {
 		require.Equal(t, numbersBetween(1, number), seen)
 	}
 	require.Empty(t, s.broker.versions("before"))
-	await(t, func() bool { return !first.relayState().Resting }) // the second replica may have sent everything before this one's heartbeat
+	await(t, func() bool { return !first.relayState().IsPaused }) // the second replica may have sent everything before this one's heartbeat
 }
 
 // A draining replica is not listed among the delivering replicas, so the others cannot detect that it lacks the outlet.

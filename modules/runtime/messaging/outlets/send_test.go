@@ -133,14 +133,14 @@ func TestUnreachableBrokerPausesTheRelay(t *testing.T) {
 			fail(&s.broker)
 			n.sell("a", 1, 3)
 			n.sell("b", 1, 3)
-			await(t, func() bool { return n.relayState().Resting })
+			await(t, func() bool { return n.relayState().IsPaused })
 			require.Contains(t, n.relayState().Reason, "connection refused")
 			require.NotContains(t, n.relayState().Reason, "hunter2")
 			require.Empty(t, n.entries(model.Retrying))
 			s.broker.respondWith(nil)
 			n.awaitDelivered(farOutlet)
 			require.Equal(t, numbersBetween(1, 3), s.broker.versions("a"))
-			require.False(t, n.relayState().Resting)
+			require.False(t, n.relayState().IsPaused)
 		})
 	}
 }
@@ -173,7 +173,7 @@ func TestRetryEndsThePauseThatABrokerRequested(t *testing.T) {
 		n := nodes[0]
 		s.broker.failKeys(map[string]error{"a": events.RetryAfter(errors.New("429 Too Many Requests"), 24*time.Hour)})
 		require.NoError(t, n.publish(sold.Fact(sale{"a", 1}), sold.Fact(sale{"b", 1})))
-		await(t, func() bool { return n.relayState().Resting })
+		await(t, func() bool { return n.relayState().IsPaused })
 		s.broker.respondWith(nil)
 		n.sell("c", 1, 1)
 		n.awaitDelivered(books.Name)

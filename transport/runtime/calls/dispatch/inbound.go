@@ -59,7 +59,7 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 		})
 		return callerNotAllowedError(caller, s.info.Name)
 	}
-	if s.info.Looks && caller == contract.Node {
+	if s.info.OpenToAllNodes && caller == contract.Node {
 		ctx = context.WithValue(ctx, peerKey{}, r.Peer)
 	} else if !r.Peer.MayCallAs(r.Caller) {
 		s.refusalLog.Do(func() {
@@ -127,7 +127,7 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 // verifyPrincipal returns the principal of a call from another node. It refuses the call if the node cannot prove that a gateway has
 // authenticated that user.
 func (s *methodSlot[Req, Resp]) verifyPrincipal(ctx context.Context, d *Dispatcher, r *wire.Request) (contract.Principal, error) {
-	principal, proof, err := r.Peer.Admit(r.Principal, r.Word)
+	principal, proof, err := r.Peer.Admit(r.Principal, r.Signature)
 	if err == nil {
 		if proof != "" {
 			d.metrics.principals.WithLabelValues(proof).Inc()
@@ -166,7 +166,7 @@ type peerKey struct{}
 // PeerOf returns the authenticated identity of the calling node, so that a handler can admit only some nodes. Module authors do not
 // need it.
 //
-// The identity is available only when another node, as the caller [contract.Node], calls a method that has Looks set. Any node may
+// The identity is available only when another node, as the caller [contract.Node], calls a method that has OpenToAllNodes set. Any node may
 // call such a method. For all other calls, including local calls, PeerOf returns nil. A nil Peer is allowed everything.
 func PeerOf(ctx context.Context) *trust.Peer {
 	peer, _ := ctx.Value(peerKey{}).(*trust.Peer)

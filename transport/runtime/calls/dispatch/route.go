@@ -214,7 +214,7 @@ func (out *outgoingCall) sendOn(ctx context.Context, conn *wire.Conn) error {
 			Err: fmt.Errorf("its certificate does not name the module %s", out.module.name)}
 	}
 	deadline, _ := ctx.Deadline()
-	out.request.Word = identity.Vouch(out.request.Principal, deadline)
+	out.request.Signature = identity.Vouch(out.request.Principal, deadline)
 	out.request.Repeatable = out.repeatable
 	return conn.Call(ctx, &out.request, out.decodeReply)
 }

@@ -133,7 +133,7 @@ func (s *methodSlot[Req, Resp]) callEncoded(ctx context.Context, l Link, request
 	if err != nil {
 		return nil, err
 	}
-	m := contract.Method[Req, Resp]{Name: s.info.Name, Idempotent: s.info.Idempotent, Callers: s.info.Callers, Looks: s.info.Looks}
+	m := contract.Method[Req, Resp]{Name: s.info.Name, Idempotent: s.info.Idempotent, Callers: s.info.Callers, OpenToAllNodes: s.info.OpenToAllNodes}
 	resp, err := Bind(l, m)(ctx, req)
 	if err != nil {
 		return nil, err

@@ -356,6 +356,6 @@ func (b *backoff) remainingPause(now time.Time) time.Duration { return max(b.nex
 // fillRelayState copies the start, the reason and the next try of an active backoff into s, the state that is shown to operators.
 func (b *backoff) fillRelayState(s *RelayState) {
 	if b.isActive() {
-		s.Resting, s.Since, s.Reason, s.Until = true, b.since, b.reason, b.nextTryAt()
+		s.IsPaused, s.Since, s.Reason, s.Until = true, b.since, b.reason, b.nextTryAt()
 	}
 }

@@ -123,7 +123,7 @@ func (w *waitReasons) readPauses(s *subscriberRelay) {
 		}
 	}
 	switch {
-	case state.Resting:
+	case state.IsPaused:
 		w.pauses[""] = pausedPrefix + state.Reason
 	case s.publisher.sends.Closed():
 		w.pauses[""] = pausedPrefix + errHeld.Error()

@@ -288,8 +288,8 @@ func (r *subscriberRelay) repairAfterRestore(ctx context.Context) {
 type RelayState struct {
 	Module     string `json:"module"`
 	Subscriber string `json:"subscriber"`
-	// Resting is true while deliveries are paused, because the subscriber or the module's own store is unavailable.
-	Resting bool `json:"resting"`
+	// IsPaused is true while deliveries are paused, because the subscriber or the module's own store is unavailable.
+	IsPaused bool `json:"resting"`
 	// Since is when deliveries to the subscriber were paused, and Reason is the last error. Until is the time of the next try. If
 	// Until is zero, the relay tries once a second.
 	Since  time.Time `json:"since,omitzero"`
@@ -322,7 +322,7 @@ func (r *subscriberRelay) state() RelayState {
 func (r *subscriberRelay) stateOfStore() RelayState {
 	s := RelayState{Module: r.cfg.Module, Subscriber: r.name}
 	if since, err := r.recorder.results.outage.LastError(); err != nil && r.recorder.results.backpressureDelay() > 0 {
-		s.Resting = true
+		s.IsPaused = true
 		s.Since = since
 		s.Reason = model.FirstLine("could not save the results of deliveries: "+err.Error(), MaxPauseReasonLength)
 	}
@@ -341,8 +341,6 @@ type Traffic struct {
 	// the time of the oldest waiting event. Parked and Oldest come from the last periodic count of the backlog.
 	Open, Parked int
 	Oldest       time.Time
-	// Resting is true while deliveries are paused, because the subscriber or the module's own store is unavailable.
-	Resting bool
 }
 
 func (r *subscriberRelay) traffic(lastBacklog model.Backlog) Traffic {
@@ -353,7 +351,6 @@ func (r *subscriberRelay) traffic(lastBacklog model.Backlog) Traffic {
 	q := r.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	t.Resting = r.reader.deliversAnyKeys() && q.anyGroupBacksOff() || q.readBackoff.isActive()
 	if !q.behind && !r.cfg.Ports.Shared { // the queue has all open deliveries, and is newer than the count
 		if t.Open = q.keys.size; t.Open == 0 {
 			t.Oldest = time.Time{}

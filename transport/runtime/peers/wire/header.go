@@ -17,8 +17,8 @@ type Request struct {
 	Method    string
 	Caller    string
 	Principal contract.Principal
-	// Word is the gateway's signature of Principal, with which the receiver verifies that a gateway has authenticated the user.
-	Word       contract.Signature
+	// Signature is the gateway's signature of Principal, with which the receiver verifies that a gateway has authenticated the user.
+	Signature       contract.Signature
 	Trace      trace.SpanContext
 	Idempotent bool
 	Body       []byte
@@ -85,8 +85,8 @@ func appendCallHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
 	b = appendList(b, headerRoles, r.Principal.Roles)
 	b = appendList(b, headerScopes, r.Principal.Scopes)
 	b = appendFieldIfSet(b, headerKey, r.Principal.Key)
-	b = appendFieldIfSet(b, headerSignature, r.Word.Text)
-	b = appendFieldIfSet(b, headerSigner, r.Word.By)
+	b = appendFieldIfSet(b, headerSignature, r.Signature.Text)
+	b = appendFieldIfSet(b, headerSigner, r.Signature.By)
 	if timeLeft != noDeadline {
 		b = appendNumber(b, headerTimeLeft, uint64(timeLeft/time.Microsecond))
 	}
@@ -152,9 +152,9 @@ func parseCallHeader(b []byte, r *Request, interner *stringInterner) (timeLeft t
 		case headerKey:
 			r.Principal.Key = string(value)
 		case headerSignature:
-			r.Word.Text = string(value)
+			r.Signature.Text = string(value)
 		case headerSigner:
-			r.Word.By = interner.internLongString(value)
+			r.Signature.By = interner.internLongString(value)
 		case headerTimeLeft:
 			timeLeft, err = parseTimeLeft(value)
 		case headerTrace:
