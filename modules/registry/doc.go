@@ -6,7 +6,7 @@
 // restart, the instances register again.
 //
 // [Service] is the interface for callers, and [Follower] uses it to keep a local copy of all instances. The types in replication.go
-// are holon's machinery: registry nodes send them to each other.
+// are what registry nodes send to each other.
 //
 // docs/reference/registry.md has the rules for owners, readers, restarts and failing instances. After a registry node has started alone, a
 // Follower sends back the leases whose TTL is longer than ChangesReply.Hears.

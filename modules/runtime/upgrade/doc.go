@@ -31,7 +31,7 @@
 // These are not converted, because release 0.6 still writes them or could write at the same time:
 //
 //   - The hashes of a reply as white space after its JSON: trailer.go in package replies.
-//   - A run inside a placeholder step: row.go in package flow.
+//   - A run inside a placeholder step: placeholder.go in package flow.
 //   - Fields that are packed into a string: transport/runtime/delivery/codec, and the name of a lease in package relay.
 //   - A module's name with a release after it, in holon_store: ReleaseSeparator in package migrate.
 //   - Join tokens without a time and an authority: invitations.go in package trust. No lock guards the file, so rewriting it could undo a
