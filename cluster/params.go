@@ -13,8 +13,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"holon/transport/runtime/peers/trust"
 	"holon/transport/runtime/encoding/uuidv7"
+	"holon/transport/runtime/peers/trust"
 )
 
 // Module describes a module that this node runs.

@@ -112,7 +112,7 @@ var rules = []importRule{
 	{packages: "holon/cluster/...", never: []string{"holon/modules/...", "holon/transport/..."},
 		except: []string{"holon/transport/contract", "holon/transport/status", "holon/transport/runtime/formats",
 			"holon/transport/runtime/peers/trust", "holon/transport/runtime/wake", "holon/transport/runtime/encoding/uuidv7"},
-		why:    "the cluster knows nodes, not what they run"},
+		why: "the cluster knows nodes, not what they run"},
 	{packages: "holon/modules/...", never: []string{"holon/cmd/...", "holon/docs/..."}, why: "programs are made of modules, not the other way round"},
 	{packages: "holon/transport/...", never: []string{"holon/cmd/..."}, why: "transport carries for any program"},
 	{packages: "holon/cluster/...", never: []string{"holon/cmd/..."}, why: "the cluster knows nodes, not what they run"},

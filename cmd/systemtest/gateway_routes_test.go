@@ -27,8 +27,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs/runtime/loader"
 	"holon/modules/gateway/gatewayfx"
-	"holon/transport/runtime/testkit/testenv"
 	"holon/modules/gateway/runtime/gatewaystatus"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestExampleOfServices checks that the routes in configs/examples/services.yaml load. docs/gateway.md links to that file.

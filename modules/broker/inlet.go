@@ -1,7 +1,5 @@
 package broker
 
-
-
 // Inlet is the configuration for receiving messages from one broker or webhook. A module publishes the messages as its events. An
 // Inlet holds one validated entry of the "inlets" setting. Tests give it to modulestest.Inlets.
 type Inlet struct {

@@ -13,11 +13,11 @@ import (
 	"holon/modules/registry"
 	"holon/modules/registry/internal/api"
 	"holon/modules/registry/registryfx"
+	"holon/modules/registry/runtime/registryadmin"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/dispatch"
-	"holon/modules/registry/runtime/registryadmin"
 )
 
 func TestRegistryLeavesAndComesBack(t *testing.T) {

@@ -2,7 +2,6 @@ package user
 
 import (
 	"context"
-	"errors"
 	"time"
 )
 
@@ -49,4 +48,3 @@ type Sender interface {
 	// to prevent that retry.
 	Send(ctx context.Context, m Mail) error
 }
-

@@ -45,11 +45,11 @@ func (m Method[Req, Resp]) Info() Info {
 
 // Info describes a [Method] without type parameters, so that different methods can be kept in one list.
 type Info struct {
-	Name       string
-	Idempotent bool
-	Callers    []Caller
-	OpenToAllNodes      bool
-	Req, Resp  reflect.Type
+	Name           string
+	Idempotent     bool
+	Callers        []Caller
+	OpenToAllNodes bool
+	Req, Resp      reflect.Type
 }
 
 // Module returns the name of the module that owns the method, which is the part of Name before the dot.

@@ -12,7 +12,6 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
-	"holon/transport/runtime/delivery/model"
 )
 
 // PublishIn adds an event to a PostgreSQL transaction of your own pool. The event is delivered if, and only if, tx commits. If PublishIn

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-	"uuid"
 
 	"github.com/hashicorp/memberlist"
 	"github.com/stretchr/testify/require"

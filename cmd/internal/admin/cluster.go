@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
-	"uuid"
 
 	"holon/cmd/internal/terminal"
 )
@@ -132,4 +131,3 @@ func SuggestStartCommand(members MemberList, program, module, dataDir string, is
 	}
 	return StartCommandSuggestion{Command: program + " run -m " + module + joinFlag + dataDirFlag}
 }
-

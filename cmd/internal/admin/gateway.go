@@ -3,9 +3,8 @@ package admin
 import (
 	"net/http"
 
-	"holon/modules/gateway"
-	"holon/transport/runtime/http/httpapi"
 	"holon/modules/gateway/runtime/gatewaystatus"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // RouteList lists the routes of a gateway. GET /routes returns it, and `holon routes ls -o json` prints it.

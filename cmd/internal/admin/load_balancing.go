@@ -6,9 +6,8 @@ import (
 	"time"
 
 	"holon/cmd/internal/terminal"
-	"holon/modules/gateway"
-	"holon/transport/runtime/peers/balance"
 	"holon/modules/gateway/runtime/gatewaystatus"
+	"holon/transport/runtime/peers/balance"
 )
 
 // CandidateNodeList lists the nodes to which one node could send a call of a module. GET /candidates returns it.

@@ -17,8 +17,8 @@ var NodeContract = contract.Contract{Module: string(contract.Node), Major: 1, Me
 	MethodStatus, MethodCounters, MethodEvents, MethodDrain, MethodUndrain, MethodForwardRead, MethodForwardCommand, MethodMoveMessage, MethodMoveQuery,
 }}
 
-// The methods that nodes call on each other for an operator. Any node may call a method whose field OpenToAllNodes is true. The other methods
-// need a certificate with the right to command other nodes.
+// The methods that nodes call on each other for an operator. Any node may call a method whose field OpenToAllNodes is true. The other
+// methods need a certificate with the right to command other nodes.
 var (
 	MethodStatus         = contract.Method[StatusRequest, NodeStatus]{Name: "node.status", Idempotent: true, OpenToAllNodes: true, Callers: []contract.Caller{contract.Node}}
 	MethodCounters       = contract.Method[CountersRequest, NodeCounters]{Name: "node.pulse", Idempotent: true, OpenToAllNodes: true, Callers: []contract.Caller{contract.Node}}

@@ -5,12 +5,11 @@ import (
 	"strings"
 
 	"holon/cmd/internal/program"
-	"holon/modules/gateway"
+	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
-	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // ProgramDescription is the reply of GET /program. It lists what the program's modules declare, wherever they run.

@@ -3,13 +3,11 @@ package admin
 import (
 	"time"
 
-	"holon/modules/gateway"
-	"holon/modules/registry"
+	"holon/modules/gateway/runtime/gatewaystatus"
+	"holon/modules/registry/runtime/registryadmin"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/work/scheduler"
 	"holon/transport/runtime/http/httpapi"
-	"holon/modules/gateway/runtime/gatewaystatus"
-	"holon/modules/registry/runtime/registryadmin"
 )
 
 // NodeStatus is the reply of GET /status.
@@ -37,9 +35,9 @@ type NodeStatus struct {
 	Traces  string         `json:"traces,omitempty"`
 	Modules []ModuleStatus `json:"modules"`
 	// Gateway and Registry are nil unless the node runs that module.
-	Gateway  *gatewaystatus.Status  `json:"gateway,omitempty"`
-	Registry *registryadmin.State `json:"registry,omitempty"`
-	Events   []BacklogStatus `json:"events"`
+	Gateway  *gatewaystatus.Status `json:"gateway,omitempty"`
+	Registry *registryadmin.State  `json:"registry,omitempty"`
+	Events   []BacklogStatus       `json:"events"`
 	// EventsFault is the error if the counts of undelivered events could not be read.
 	EventsFault string `json:"events_fault,omitempty"`
 	Brokers
@@ -63,7 +61,6 @@ type NodeStatus struct {
 	// jump cannot make stored data expire early.
 	ClockJump string `json:"clock_jump,omitempty"`
 }
-
 
 // CertificateStatus describes a node's certificate.
 type CertificateStatus struct {

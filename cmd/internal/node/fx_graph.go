@@ -15,9 +15,10 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/modules"
-	"holon/modules/gateway/gatewayfx"
+	"holon/modules/gateway/runtime/edge"
 	"holon/modules/order"
 	"holon/modules/registry"
+	"holon/modules/registry/runtime/registryadmin"
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
@@ -29,8 +30,6 @@ import (
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/trust"
-	"holon/modules/gateway/runtime/edge"
-	"holon/modules/registry/runtime/registryadmin"
 )
 
 // injectedDependencies holds the objects that fx, the dependency injector, builds for the node. Each component gets only the fields that it
@@ -58,7 +57,7 @@ type injectedDependencies struct {
 	Recorder *httpapi.Recorder `optional:"true"`
 	// Routes are the gateway's routes to external services. TLS is the public port's configuration, or nil for plain HTTP.
 	Routes *edge.Routes `optional:"true"`
-	TLS    *tls.Config       `optional:"true"`
+	TLS    *tls.Config  `optional:"true"`
 	// Registry points to the local registry module, which lists external services. The pointer that it holds is nil while that module
 	// does not run here.
 	Registry *atomic.Pointer[registryadmin.Admin]

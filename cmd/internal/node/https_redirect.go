@@ -10,9 +10,8 @@ import (
 
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/gateway/gatewayfx"
-	"holon/transport/runtime/http/httpapi"
 	"holon/modules/gateway/runtime/edge"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // httpsRedirect redirects plain HTTP requests to the same host and path with HTTPS.

@@ -17,13 +17,12 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/modules"
-	"holon/modules/gateway/gatewayfx"
+	"holon/modules/gateway/runtime/edge"
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/runtime/http/httpapi"
-	"holon/modules/gateway/runtime/edge"
 )
 
 // GatewayComponents holds the gateway's API, routes and TLS configuration, for commands that inspect them. All fields are nil if the node
@@ -31,9 +30,9 @@ import (
 type GatewayComponents struct {
 	fx.In
 
-	API    *httpapi.API      `optional:"true"`
+	API    *httpapi.API `optional:"true"`
 	Routes *edge.Routes `optional:"true"`
-	TLS    *tls.Config       `optional:"true"`
+	TLS    *tls.Config  `optional:"true"`
 }
 
 // InspectAPI returns the public API that a node with these settings would serve, or nil if it would not run the gateway. It starts

@@ -14,8 +14,8 @@ import (
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/node/adminapi"
 	"holon/configs/runtime/redact"
-	"holon/transport/runtime/http/httpapi"
 	"holon/modules/gateway/runtime/gatewaystatus"
+	"holon/transport/runtime/http/httpapi"
 )
 
 // status returns the node's full status, for /status and the commands that show it.

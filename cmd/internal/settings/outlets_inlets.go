@@ -16,8 +16,8 @@ import (
 	"holon/configs/runtime/settingtext"
 	"holon/modules/broker"
 	"holon/modules/runtime/kernel"
-	"holon/transport/contract"
 	"holon/modules/runtime/messaging/outlets"
+	"holon/transport/contract"
 )
 
 // brokerSendSettings configures an outlet, which sends events to a message broker or webhook. These settings apply to every kind of

@@ -7,11 +7,11 @@ import (
 	"holon/configs"
 	"holon/modules/gateway/internal/acme"
 	"holon/modules/gateway/internal/auth"
-	"holon/modules/gateway/runtime/edge"
 	"holon/modules/gateway/internal/guard"
 	"holon/modules/gateway/internal/limit"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/gateway/runtime/edge"
 	"holon/transport/runtime/http/httpapi"
 )
 

@@ -6,7 +6,6 @@ package registryfx
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"log/slog"
 	"syscall"
@@ -89,9 +88,3 @@ func newCore(v core.View, n modules.Node, run moduleStartID, s *Settings, l rpc.
 	}
 	return core.New(p)
 }
-
-
-
-
-
-

@@ -8,7 +8,6 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
-	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
 	"holon/modules/registry/runtime/registryadmin"
 )
@@ -29,8 +28,6 @@ func (r *moduleStartIDGenerator) next(n modules.Node) moduleStartID {
 	}
 	return moduleStartID(uuid.NewV7().String())
 }
-
-
 
 // adminPointer is where the node, if it has an admin API, finds the running registry.
 type adminPointer struct {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-	"uuid"
 
 	"go.uber.org/fx"
 
@@ -16,8 +15,8 @@ import (
 	"holon/modules/registry/internal/core"
 	"holon/modules/registry/internal/replication"
 	"holon/modules/runtime/kernel"
-	"holon/transport/runtime/wake"
 	"holon/transport/runtime/encoding/uuidv7"
+	"holon/transport/runtime/wake"
 )
 
 // view supplies the registry with the cluster's modules and nodes. It reads this node's modules from the local status table, and the
@@ -208,4 +207,3 @@ func moduleState(n cluster.Node, m cluster.ModuleState) cluster.State {
 	}
 	return m.State
 }
-

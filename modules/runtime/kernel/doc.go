@@ -10,8 +10,8 @@
 // (validate.go), and turns each module's implementation and routes into an fx scope that contains the clients of the
 // modules that it needs (placement.go).
 //
-// The layout then decides where each scope is wired (layout.go). An implementation normally gets an fx.App of its own, so that its module can
-// restart or move while the node keeps running, and works alike in every placement. The gateway, the routes, and modules that take a
+// The layout then decides where each scope is wired (layout.go). An implementation normally gets an fx.App of its own, so that its module
+// can restart or move while the node keeps running, and works alike in every placement. The gateway, the routes, and modules that take a
 // *prometheus.Registry are wired into the node's graph, and cannot restart or move. wiring_errors.go turns the errors of fx into advice.
 //
 // The kernel cannot see what an author's own fx option takes. Such an option gets the values of its module, the node's values that

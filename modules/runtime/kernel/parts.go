@@ -116,6 +116,9 @@ func newScheduler(db recordsDB, releases *release.Store, list []schedule.Schedul
 	return scheduler, err
 }
 
+func newReleaseStore(db *moduledb.DB, owner enclosingModule) *release.Store {
+	return release.NewStore(db, owner.Contract.Topics)
+}
 
 func newEventLog(db *moduledb.DB, releases *release.Store) *eventlog.Log {
 	log := eventlog.New(db)
@@ -148,7 +151,7 @@ func PlainHandler() fx.Option {
 // Storage gives a module its database, its event log, its outbox, and its connections to brokers in both directions.
 func Storage(migrations fs.FS, adoptedSchema string) fx.Option {
 	return wiring.List(
-		wiring.Provide(newEventLog, release.NewStore, newOutletPublisher, newOutbox, newAuthorsOutbox),
+		wiring.Provide(newEventLog, newReleaseStore, newOutletPublisher, newOutbox, newAuthorsOutbox),
 		wiring.Provide(func(db *moduledb.DB) *storage.DB { return (*storage.DB)(db) }),
 		wiring.Provide(func(db *moduledb.DB) recordsDB { return recordsDB{db} }),
 		wiring.ProvideToGroup("releases", func(s *release.Store, o *delivery.Outbox) *release.Store {

@@ -20,13 +20,13 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/inlets"
 	"holon/modules/runtime/messaging/mailer"
+	"holon/modules/runtime/messaging/outlets"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/http/httpapi"
-	"holon/modules/runtime/messaging/outlets"
 )
 
 // gatewayModule is the name of the gateway module. A node that runs the gateway serves the HTTP routes of all modules.

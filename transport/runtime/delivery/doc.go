@@ -49,8 +49,8 @@
 //
 // # Restarts
 //
-// An [Outbox] and a [consumer.Consumer] belong to one run of a module, and the next run creates new ones. [bus.Local], [bus.Direct], [Clock] and [Metrics]
-// belong to the node, so counters continue. To replace a consumer, stop it, start the new one, and call [Admin.Wake].
+// An [Outbox] and a [consumer.Consumer] belong to one run of a module, and the next run creates new ones. [bus.Local], [bus.Direct],
+// [Clock] and [Metrics] belong to the node, so counters continue. To replace a consumer, stop it, start the new one, and call [Admin.Wake].
 //
 // [Outbox.Stop] waits for the deliveries in flight and saves their results. Consumer.Stop refuses new events and waits for the handlers. A
 // stuck handler delays each of these waits by 10 seconds. While the consumer is stopped, its events wait and no attempt is counted.

@@ -1,7 +1,5 @@
 // Package formats keeps one release from misreading the files of another. Each JSON file that holon writes embeds a [Mark] with a
 // format number, and [Decode] rejects a file whose format is newer than the reader supports. [Replace] writes a file atomically.
-//
-// The package is holon's machinery, and module authors do not need it.
 package formats
 
 import (

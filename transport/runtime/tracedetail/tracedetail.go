@@ -1,6 +1,5 @@
 // Package tracedetail lets transport and storage add details to a request's trace that never leave the cluster: SQL statements,
-// transactions, events, timers, the steps of flows, and bodies. It is holon's machinery, which module authors do not need. Package
-// cmd/internal/node/timeline keeps and shows the details.
+// transactions, events, timers, the steps of flows, and bodies. Package cmd/internal/node/timeline keeps and shows the details.
 //
 // A detail is an ordinary span without children, which has the attribute [KindKey]. Details are recorded only in the traces of a
 // provider that was passed to [Enable]. That provider's sampler keeps them from the exporter. A program's own provider never gets any.

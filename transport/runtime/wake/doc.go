@@ -6,6 +6,4 @@
 //   - [Backoff] and [Jitter] compute the delay before a retry.
 //   - [InFlight] counts running work, so that a shutdown can refuse new work and wait for the rest.
 //   - [LogThrottle] keeps a repeated failure from flooding the log.
-//
-// The package is holon's machinery. Module authors do not need it.
 package wake

@@ -15,7 +15,6 @@ import (
 	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
-	"holon/modules/gateway/gatewayfx"
 	"holon/modules/gateway/runtime/gatewaystatus"
 )
 

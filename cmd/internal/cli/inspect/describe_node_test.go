@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/modules/gateway/gatewayfx"
 	"holon/modules/gateway/runtime/gatewaystatus"
 )
 

@@ -16,7 +16,6 @@ import (
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
-	"holon/modules/gateway/gatewayfx"
 	"holon/modules/gateway/runtime/gatewaystatus"
 )
 

@@ -21,9 +21,9 @@ import (
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/messaging/outlets"
 	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
-	"holon/modules/runtime/messaging/outlets"
 )
 
 // pipe is the settings of a made-up broker. Opening it reads its secret, as the real ones do.

@@ -18,8 +18,8 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/modules/gateway/runtime/edge"
+	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 func newRoutesCommand(e program.CommandEnvironment) *cobra.Command {

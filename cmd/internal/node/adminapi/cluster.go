@@ -16,9 +16,9 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/configs/runtime/loader"
 	"holon/transport/runtime/calls/dispatch"
+	"holon/transport/runtime/encoding/uuidv7"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
-	"holon/transport/runtime/encoding/uuidv7"
 )
 
 // ClusterHandler serves the routes that list the cluster's nodes and their status. It also shows which nodes the load balancer could

@@ -22,10 +22,10 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/gateway/runtime/edge"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
-	"holon/modules/gateway/runtime/edge"
 )
 
 // GatewayHandler shows and reloads the routes of a node's gateway, and sends test requests.

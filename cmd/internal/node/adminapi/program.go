@@ -9,10 +9,9 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/settings"
-	"holon/modules/gateway/gatewayfx"
+	"holon/modules/gateway/runtime/edge"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
-	"holon/modules/gateway/runtime/edge"
 )
 
 // ProgramHandler lists what a program's modules declare: routes, methods and topics.

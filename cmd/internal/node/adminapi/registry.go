@@ -8,9 +8,9 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/lifecycle"
 	"holon/modules/registry"
+	"holon/modules/registry/runtime/registryadmin"
 	"holon/modules/runtime/kernel"
 	"holon/transport/status"
-	"holon/modules/registry/runtime/registryadmin"
 )
 
 // RegistryHandler lists the services in the service registry. It also removes expired registrations on an operator's command.

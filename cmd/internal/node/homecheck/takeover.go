@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"holon/cluster"
-	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/db/sqlconn"
@@ -19,8 +18,8 @@ import (
 	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/work/eventlog"
 	"holon/transport/runtime/delivery/model"
-	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/encoding/uuidv7"
+	"holon/transport/runtime/tenancy"
 )
 
 // exportedEvent is the JSON form of an event in the file that exportEvents writes.

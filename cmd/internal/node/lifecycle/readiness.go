@@ -10,11 +10,10 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/modules/gateway/gatewayfx"
+	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/wake"
-	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // ReadinessErrors returns the reasons why the node is not ready, by module. The key "node" is for the node as a whole. The map is empty if the

@@ -10,9 +10,8 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/modules/gateway/gatewayfx"
-	"holon/modules/runtime/kernel"
 	"holon/modules/gateway/runtime/gatewaystatus"
+	"holon/modules/runtime/kernel"
 )
 
 func TestWhatANodeWaitsFor(t *testing.T) {

@@ -11,11 +11,10 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/settings"
-	"holon/modules/gateway/gatewayfx"
+	"holon/modules/gateway/runtime/edge"
 	"holon/modules/runtime/deploy/migrate"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/wake"
-	"holon/modules/gateway/runtime/edge"
 )
 
 // ModuleHost gives State access to the node's modules and relays. *kernel.Host implements it.

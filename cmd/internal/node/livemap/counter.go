@@ -5,14 +5,13 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules"
-	"holon/modules/gateway/gatewayfx"
+	"holon/modules/gateway/runtime/edge"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
-	"holon/modules/gateway/runtime/edge"
 )
 
 // CounterCollector reads the traffic counters of the local node.

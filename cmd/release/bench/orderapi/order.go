@@ -65,7 +65,6 @@ func readOrder(r *http.Request, userID string) (*OrderRequest, error) {
 		o.Total += int64(i.Quantity) * int64(i.UnitPrice)
 	}
 	o.ID = uuid.NewV7().String()
-	var err error
 	o.Response, err = json.Marshal(o.Order)
 	return o, err
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 	protocol "golang.org/x/crypto/acme"
 
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/acme"
 	"holon/modules/gateway/runtime/gatewaystatus"
 )

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"holon/modules/gateway"
+	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/modules/runtime/upgrade"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/wake"
-	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 const (

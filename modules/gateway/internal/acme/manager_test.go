@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/acme"
 	"holon/modules/gateway/runtime/gatewaystatus"
 )

@@ -11,11 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"holon/modules/gateway"
+	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/transport/contract"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // Timing for the download of an external issuer's keys.

@@ -11,12 +11,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/auth"
+	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/modules/modulestest"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
-	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // authenticate tries a fresh token of ada's.

@@ -12,13 +12,12 @@ import (
 	"os"
 	"slices"
 	"time"
-	"uuid"
 
 	"holon/modules/user"
 	"holon/transport/contract"
+	"holon/transport/runtime/encoding/uuidv7"
 	"holon/transport/runtime/formats"
 	"holon/transport/status"
-	"holon/transport/runtime/encoding/uuidv7"
 )
 
 // maxRevocations is the default limit for stored revocations, which take about 300 bytes each.

@@ -5,10 +5,9 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/limit"
-	"holon/transport/capacity"
 	"holon/modules/gateway/runtime/gatewaystatus"
+	"holon/transport/capacity"
 )
 
 // rejectionCounts counts the requests that a rate limit rejected, and those that were shed under overload.

@@ -28,7 +28,8 @@
 //
 // Each new connection to a service is checked against the node's own ports, because a host name can resolve to such a port at any time.
 // addrMonitor (reachability.go) tracks which addresses accept connections. It learns from the dials of requests, and probes only new and
-// failed addresses, with backoff. It is separate from the health checks of package transport/runtime/http/check, which probe at a fixed interval.
+// failed addresses, with backoff. It is separate from the health checks of package transport/runtime/http/check, which probe at a fixed
+// interval.
 //
 // # Timeouts and retries
 //

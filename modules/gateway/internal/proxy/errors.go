@@ -14,7 +14,6 @@ import (
 	"holon/configs"
 	"holon/modules/gateway/internal/proxy/internal/http1"
 	"holon/modules/gateway/internal/routes"
-	"holon/modules/registry"
 	"holon/transport/runtime/http/check"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"

@@ -31,14 +31,13 @@ import (
 	rpcstatus "google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/transport/contract"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
-	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // grpcService is a gRPC server whose methods are named for what they do.

@@ -12,12 +12,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
-	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // deadUpstream returns an upstream that refuses connections. It has the port of an open client connection, because the system could

@@ -14,7 +14,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/gateway/runtime/gatewaystatus"
 )

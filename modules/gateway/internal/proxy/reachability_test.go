@@ -13,11 +13,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
+	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/modules/registry"
 	"holon/transport/runtime/testkit/testenv"
-	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // silentUpstream returns an address that does not respond to connection attempts, like a machine that is gone. It fills a socket's

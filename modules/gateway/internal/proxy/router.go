@@ -10,15 +10,14 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/modules/registry"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/http/check"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/trust"
-	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // Params are the dependencies of a Router.
@@ -296,8 +295,8 @@ func (rt *Router) onHealthChange(key healthCheckKey, _ struct{}, h check.Health)
 type ServiceState struct {
 	Route string `json:"route"`
 	// Retried counts the requests that were retried, and Ejected counts the ejections of instances.
-	Retried   uint64             `json:"retried"`
-	Ejected   uint64             `json:"ejected"`
+	Retried   uint64                   `json:"retried"`
+	Ejected   uint64                   `json:"ejected"`
 	Instances []gatewaystatus.Instance `json:"instances"`
 	// Why explains why the service has no instance. It is empty if Instances is not.
 	Why string `json:"why,omitempty"`

@@ -16,12 +16,11 @@ import (
 	"github.com/go-kit/kit/endpoint"
 	"golang.org/x/net/http/httpguts"
 
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/trust"
-	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // Service holds the instances that serve one route, with their load and health. It is safe for concurrent use. Requests read an

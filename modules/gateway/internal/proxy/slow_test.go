@@ -11,11 +11,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
-	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // drip writes pieces slowly, until it has written all or a write fails.

@@ -16,10 +16,9 @@ import (
 	"syscall"
 	"time"
 
-	"holon/modules/registry"
 	"holon/transport/runtime/http/adapter"
-	"holon/transport/runtime/peers/trust"
 	"holon/transport/runtime/http/check"
+	"holon/transport/runtime/peers/trust"
 )
 
 const (

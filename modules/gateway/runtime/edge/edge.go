@@ -38,7 +38,7 @@ type Params struct {
 	// API configures the public HTTP API. New completes it with the gateway's own parts, and with a default title and description.
 	// API.Tracer is nil if tracing is off.
 	API          httpapi.Params
-	Keys *auth.Keyring
+	Keys         *auth.Keyring
 	Issuers      *auth.Issuers
 	Certificates *acme.Manager
 	Node         modules.Node

@@ -12,15 +12,14 @@ import (
 	"strings"
 
 	"holon/configs"
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/acme"
 	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/guard"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/http/httpapi"
-	"holon/modules/gateway/runtime/gatewaystatus"
 )
 
 // Routes controls the proxied routes of a running gateway: it starts, stops and reloads them, and reports their status.
@@ -33,7 +32,7 @@ type Routes struct {
 	roles *KnownRoles
 	// issuers holds the public keys of external token issuers. It is used here only for status reports.
 	issuers      *auth.Issuers
-	keys *auth.Keyring
+	keys         *auth.Keyring
 	certificates *acme.Manager
 	// ports has this node's ports. It is empty until the node starts.
 	ports                *kernel.Ports

@@ -4,12 +4,10 @@ import (
 	"slices"
 	"time"
 
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
-	"holon/transport/runtime/http/httpapi"
 	"holon/modules/gateway/runtime/gatewaystatus"
+	"holon/transport/runtime/http/httpapi"
 )
-
 
 // Status returns the current state of the gateway.
 func (r *Routes) Status() gatewaystatus.Status {

@@ -23,10 +23,10 @@ import (
 	"holon/modules/registry/internal/catalog"
 	"holon/modules/registry/internal/lease"
 	"holon/modules/registry/internal/replication"
+	"holon/modules/registry/runtime/registryadmin"
 	"holon/modules/user"
 	"holon/transport/runtime/http/check"
 	"holon/transport/runtime/wake"
-	"holon/modules/registry/runtime/registryadmin"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
 	"holon/modules/registry/internal/lease"
-	"holon/transport/contract"
 	"holon/modules/registry/runtime/registryadmin"
+	"holon/transport/contract"
 )
 
 func advanceTime(d time.Duration) { <-time.After(d) }

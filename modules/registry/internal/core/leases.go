@@ -8,11 +8,11 @@ import (
 	"holon/modules/registry"
 	"holon/modules/registry/internal/lease"
 	"holon/modules/registry/internal/replication"
+	"holon/modules/registry/runtime/registryadmin"
 	"holon/modules/user"
 	"holon/transport/contract"
 	"holon/transport/runtime/http/check"
 	"holon/transport/status"
-	"holon/modules/registry/runtime/registryadmin"
 )
 
 // Scope is the kind of API key scope that allows registering instances, as in registry:NAME.

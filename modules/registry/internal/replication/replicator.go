@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"holon/modules/registry"
+	"holon/modules/registry/runtime/registryadmin"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/modules/registry/runtime/registryadmin"
 )
 
 const (

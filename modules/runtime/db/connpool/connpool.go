@@ -1,4 +1,4 @@
-// Package connpool lends a limited number of connections. It is machinery of storage's drivers.
+// Package connpool lends a limited number of connections.
 //
 // A sql.DB is such a pool too. But the drivers serve a module's sql.DB, so a second one below it would make each statement pass
 // database/sql twice.

@@ -1,5 +1,5 @@
 // Package dbcopy implements `holon db copy`: it copies the data of modules from SQLite to PostgreSQL, or back. Despite its name, it has
-// nothing to do with moving a module between nodes. It is holon's machinery, and module authors do not need it.
+// nothing to do with moving a module between nodes.
 //
 // The copy is the same store as the original. It keeps the store ID, the events, the pending deliveries and the inbox.
 //

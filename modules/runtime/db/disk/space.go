@@ -1,7 +1,5 @@
-// Package disk has the file system tools of package storage: a lock that one process holds at a time ([Acquire]), directory changes that
+// Package disk has the file system tools of package moduledb: a lock that one process holds at a time ([Acquire]), directory changes that
 // survive a power loss ([SyncDir]), the ownership of files that root creates ([FileOwner]), and free space ([FreeAndTotalBytes], [IsFull]).
-//
-// The package is holon's machinery. Package storage exports the tools that holon's commands need.
 package disk
 
 import (

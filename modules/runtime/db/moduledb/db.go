@@ -174,7 +174,7 @@ func (d *DB) runRead(ctx context.Context, work func(context.Context) error) erro
 	return d.sqlite.Read(ctx, work)
 }
 
-// Tenant returns Params.Tenant. Only holon itself calls it.
+// Tenant returns Params.Tenant.
 func (d *DB) Tenant() tenancy.Name { return d.gate.Tenant }
 
 // LimitCache sets the total size in bytes of the page caches of all SQLite connections. Go's runtime does not count that memory.

@@ -34,7 +34,7 @@ func (d *DB) Check(ctx context.Context) error {
 	return d.gate.WhileOpen(func() error { return d.engine.CheckWritable(ctx) })
 }
 
-// FilterWarnings describes each statement on SQLite that lacks the filter of its tenant; see Params.Testing. Only holon itself calls it.
+// FilterWarnings describes each statement on SQLite that lacks the filter of its tenant; see Params.Testing.
 func (d *DB) FilterWarnings() []string {
 	if d.sqlite == nil {
 		return nil
@@ -42,8 +42,7 @@ func (d *DB) FilterWarnings() []string {
 	return d.sqlite.FilterWarnings()
 }
 
-// LikeWarnings describes each statement whose LIKE would have had another result on PostgreSQL; see Params.Testing. Only holon itself
-// calls it.
+// LikeWarnings describes each statement whose LIKE would have had another result on PostgreSQL; see Params.Testing.
 func (d *DB) LikeWarnings() []string {
 	if d.sqlite == nil {
 		return nil

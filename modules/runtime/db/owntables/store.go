@@ -1,7 +1,7 @@
 package owntables
 
-// Store declares the tables that every database has. Their SQL is in package storage and the packages below storage/internal. Those of
-// the two engines do not import each other, so the declaration is here.
+// Store declares the tables that every database has. Their SQL is in the packages of modules/runtime/db, and in migrate. Those of the
+// two engines do not import each other, so the declaration is here.
 var Store = Component{Tables: []Table{
 	// The module's name and the database's ID. A copy sets them itself, in its last step.
 	{Name: "holon_store", Engines: Both, Copy: LeaveRows},

@@ -212,7 +212,6 @@ func (s *schemaSetup) hasAllMetadata(info schemaInfo) bool {
 // createMissingMetadata completes the setup of a schema in tx. It creates the schema itself, and holon's tables and rows, if info
 // shows them as missing.
 func (s *schemaSetup) createMissingMetadata(ctx context.Context, tx *sql.Tx, info schemaInfo) error {
-	id := uuid.NewV7()
 	if !info.exists {
 		if _, err := tx.ExecContext(ctx, `CREATE SCHEMA IF NOT EXISTS `+sqlconn.QuoteName(s.schema.name)); err != nil {
 			return err
@@ -239,13 +238,16 @@ func (s *schemaSetup) createMissingMetadata(ctx context.Context, tx *sql.Tx, inf
 		}
 	}
 	if info.storeID == "" {
-		_, err = tx.ExecContext(ctx, `INSERT INTO `+s.schema.table("holon_store")+` (id, module, store_id, created_at, release) VALUES (1, $1, $2, $3, $4)`,
-			s.schema.owner, id.String(), time.Now().UnixMicro(), s.schema.migrations.Release)
+		_, err := tx.ExecContext(ctx, `INSERT INTO `+s.schema.table("holon_store")+` (id, module, store_id, created_at, release) VALUES (1, $1, $2, $3, $4)`,
+			s.schema.owner, uuid.NewV7().String(), time.Now().UnixMicro(), s.schema.migrations.Release)
+		if err != nil {
+			return err
+		}
 	}
-	if err == nil && s.program != "" && len(info.programs) == 0 {
-		err = s.registerProgramAsFirstUser(ctx, tx)
+	if s.program != "" && len(info.programs) == 0 {
+		return s.registerProgramAsFirstUser(ctx, tx)
 	}
-	return err
+	return nil
 }
 
 // checkSchemaOwnedByProgram returns an *OtherProgramError if only other applications are registered as users of the schema. It accepts

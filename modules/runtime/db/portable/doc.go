@@ -1,5 +1,5 @@
-// Package portable lets SQLite store PostgreSQL's column types: serial ids, timestamps, decimals and JSON. It is machinery of package
-// storage. A module author enables it by adding [Directive] to a migration.
+// Package portable lets SQLite store PostgreSQL's column types: serial ids, timestamps, decimals and JSON. A module author enables it by
+// adding [Directive] to a migration.
 //
 // docs/reference/column-types.md has the rules for each type.
 //

@@ -31,7 +31,7 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	return conn{SQLiteConn: inner}, nil
 }
 
-// These interfaces list the methods of SQLite's driver that database/sql and package storage use. The wrappers embed them.
+// These interfaces list the methods of SQLite's driver that database/sql and package moduledb use. The wrappers embed them.
 type (
 	SQLiteConn interface {
 		driver.Conn

@@ -1,4 +1,4 @@
-// Package postgres connects package storage to a PostgreSQL server. It is holon's machinery, and module authors do not need it.
+// Package postgres connects package moduledb to a PostgreSQL server.
 //
 //   - [Parse] turns a connection string into a [Config] as libpq does (address.go, parameters.go, hosts.go, tls.go).
 //   - [Config.Open] opens a pool of sessions on the driver in internal/pgdriver (open.go, session.go).

@@ -1,4 +1,4 @@
-// Package sqldriver is the database/sql driver behind moduledb.SQL. It is machinery of package storage: module authors see only the
+// Package sqldriver is the database/sql driver behind moduledb.SQL. It is machinery of package moduledb: module authors see only the
 // sql.DB.
 //
 // It is the top layer of storage's three drivers, and opens no database connection itself. It passes each statement to the module's

@@ -1,4 +1,4 @@
-// Package sqlrows reads the rows of a query. It is machinery of storage and its subpackages.
+// Package sqlrows reads the rows of a query.
 package sqlrows
 
 import (

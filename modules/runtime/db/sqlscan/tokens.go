@@ -1,8 +1,7 @@
 // Package sqlscan splits SQL into tokens (tokens.go), words (words.go) and statements (statements.go), and translates a statement's
 // parameters between SQLite and PostgreSQL (parameters.go).
 //
-// It recognizes the strings, quoted names and comments of both engines, so their contents are never mistaken for a
-// keyword or a parameter. It is machinery of package storage and its drivers.
+// It recognizes the strings, quoted names and comments of both engines, so their contents are never mistaken for a keyword or a parameter.
 package sqlscan
 
 import (

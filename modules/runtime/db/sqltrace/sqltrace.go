@@ -1,5 +1,4 @@
-// Package sqltrace adds SQL statements to the trace of a request, on a node that keeps its requests (keep_requests). It is machinery of
-// package storage and its drivers.
+// Package sqltrace adds SQL statements to the trace of a request, on a node that keeps its requests (keep_requests).
 //
 // Package pgdriver calls [Start] itself. SQLite's driver is wrapped with [WrapSQLite] (sqlite.go). A statement's arguments are never
 // recorded, and neither are the literals in its text.

@@ -1,10 +1,10 @@
-// Package writeflag defines context flags that tell package storage how to treat a write. It is machinery of storage and of
-// flows, and is internal so that modules cannot set the flags.
+// Package writeflag defines context flags that tell package moduledb how to treat a write. It is machinery of storage and of flows, and is
+// internal so that modules cannot set the flags.
 package writeflag
 
 import "context"
 
-// Flag is an option that a caller sets on a context. It changes how package storage runs the writes that use this context.
+// Flag is an option that a caller sets on a context. It changes how package moduledb runs the writes that use this context.
 type Flag uint8
 
 const (

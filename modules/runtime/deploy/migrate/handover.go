@@ -12,8 +12,7 @@ import (
 	"holon/modules/runtime/db/sqlscan"
 )
 
-// Handover copies the rows of some tables from one module to another, whose migrations create tables of the same names. It is holon's
-// machinery.
+// Handover copies the rows of some tables from one module to another, whose migrations create tables of the same names.
 //
 // A crash at any moment loses no row, because the steps have this order:
 //

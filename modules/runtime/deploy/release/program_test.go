@@ -26,6 +26,7 @@ import (
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
+	"holon/modules/runtime/messaging/outlets"
 	"holon/modules/storage"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
@@ -33,7 +34,6 @@ import (
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
-	"holon/modules/runtime/messaging/outlets"
 )
 
 // site runs the releases of a program on the same data, one after the other.

@@ -30,6 +30,7 @@ type Store struct {
 	db      *moduledb.DB
 	data    migrate.Unopened
 	queries *moduledb.Queries[sqlconn.DBTX]
+	topics  []string
 	work    storedWork
 	// schedules has the time zone and cron expression of each schedule.
 	schedules map[string]string
@@ -42,11 +43,14 @@ type Store struct {
 	Takeover Takeover
 }
 
-// NewStore returns the Store of a database that is not open yet.
-func NewStore(db *moduledb.DB) *Store {
+// NewStore returns the Store of a database that is not open yet. topics are those of the module's contract.
+func NewStore(db *moduledb.DB, topics []contract.AnyTopic) *Store {
 	s := &Store{db: db, data: db.Unopened(db.Module())}
 	s.work.EventLog = eventlog.StoredWork(db)
 	s.queries = moduledb.BindReadCommitted(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
+	for _, t := range topics {
+		s.topics = append(s.topics, t.Info().Name)
+	}
 	s.record.Store(&record{declared: new(Declarations)})
 	s.Takeover.store = s
 	return s
@@ -99,7 +103,6 @@ func (s *Store) AddSchedules(scheduler *scheduler.Scheduler, schedules []schedul
 
 // Fields returns what the record knows about the fields of earlier releases.
 func (s *Store) Fields() shape.History { return s.record.Load().History }
-
 
 // RemovedFields implements model.History.
 func (s *Store) RemovedFields(topic string) []string { return s.record.Load().Removed[topic] }

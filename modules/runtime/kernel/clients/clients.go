@@ -1,5 +1,5 @@
-// Package clients creates a module's client as any interface of the module's contract, and finds the methods that a hand-written
-// client forgot to bind. It is part of holon's machinery.
+// Package clients creates a module's client as any interface of the module's contract, and finds the methods that a hand-written client
+// forgot to bind.
 package clients
 
 import (

@@ -1,5 +1,5 @@
-// Package runmetrics removes a module's metrics from the node's registry when the module's run ends, so that the next run can register
-// them again. It is part of holon's machinery.
+// Package runmetrics removes a module's metrics from the node's registry when the module's run ends, so that the next run can register them
+// again.
 //
 // A node has one [CollectorTracker], and each run of a module registers its collectors through a [ModuleRegisterer].
 package runmetrics

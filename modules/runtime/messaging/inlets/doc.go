@@ -1,4 +1,4 @@
-// Package inlets publishes messages from brokers and webhooks as events of a module. It is part of holon's machinery.
+// Package inlets publishes messages from brokers and webhooks as events of a module.
 //
 // A node has one [Hub], which keeps the state and the counters of each inlet across restarts of modules. Each run of a module has a
 // [ModuleInlets], which starts and stops that module's inlets. A message passes through three steps:

@@ -1,4 +1,4 @@
-// Package outlets sends a module's events to the brokers that the configuration names. It is part of holon's machinery.
+// Package outlets sends a module's events to the brokers that the configuration names.
 //
 // Each outlet is a subscriber of the module's outbox, so the relay keeps the order of events, retries and parks them, and limits the
 // backlog. The relay calls [Publisher], which selects the outlet. The outlet (outlet.go) converts the messages to CloudEvents and

@@ -13,11 +13,11 @@ import (
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/messaging/outlets"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
-	"holon/modules/runtime/messaging/outlets"
 )
 
 var errBrokerDown = errors.New("dial amqp://holon:hunter2@127.0.0.1: connection refused")

@@ -26,12 +26,12 @@ import (
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
+	"holon/modules/runtime/messaging/outlets"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/delivery/relay"
 	"holon/transport/runtime/testkit/testenv"
-	"holon/modules/runtime/messaging/outlets"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -1,5 +1,5 @@
-// Package watching delivers committed events to every running instance of the modules that watch them. It stores nothing. It is part
-// of holon's machinery; module authors use delivery.Watch.
+// Package watching delivers committed events to every running instance of the modules that watch them. It stores nothing. It is part of
+// holon's machinery; module authors use modules.Watch.
 //
 // A node has one [Hub], with an eventFanout (route.go) for each pair of a publishing module and a watcher. After a commit, the
 // eventFanout puts the event into one queue (queue.go) for each instance of the watcher. A [Receiver] reads the queue of the instance

@@ -1,6 +1,5 @@
 // Package eventlog stores a module's events, their deliveries, its inbox and its timers in the module's own database, on SQLite or
-// PostgreSQL. It implements the ports of transport/events, which does the delivering and decides on retries. The package is holon's
-// machinery, and module authors do not need it.
+// PostgreSQL. It implements the ports of transport/events, which does the delivering and decides on retries.
 //
 // # The parts
 //

@@ -73,7 +73,8 @@ func (s *jobStore) WriteClaims(ctx context.Context, holder string, claims []*mod
 	var held []model.Claim
 	var handled [][3]string
 	rows := jsonArray(written)
-	// write.MarkFreeing selects READ COMMITTED, so that competing nodes cause no serialization conflict, and allows the write on a full disk.
+	// write.MarkFreeing selects READ COMMITTED, so that competing nodes cause no serialization conflict, and allows the write on a full
+	// disk.
 	err := s.db.Write(writeflag.Priority.Set(write.MarkFreeing(ctx)), func(ctx context.Context, q preparedStatements) (err error) {
 		if len(deleted) > 0 {
 			err = q.exec(ctx, deleteClaims, jsonArray(deleted), holder)

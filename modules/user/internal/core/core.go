@@ -7,7 +7,6 @@ import (
 	"errors"
 	"log/slog"
 	"time"
-	"uuid"
 
 	"holon/transport/contract"
 	"holon/transport/status"

@@ -18,8 +18,7 @@ func newIDs(b *testing.B, n int) []string {
 	b.Helper()
 	out := make([]string, n)
 	for i := range out {
-		id, err := uuid.NewV7()
-		require.NoError(b, err)
+		id := uuid.NewV7()
 		out[i] = id.String()
 	}
 	return out

@@ -266,7 +266,6 @@ func (w *Worker) recordResult(ctx context.Context, a *sendAttempt, sendErr error
 	return w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error { return q.FailMail(ctx, row) })
 }
 
-
 // recordSent removes a sent mail from the queue. The mail's link then replaces the account's older links of the same kind.
 func (a *sendAttempt) recordSent(ctx context.Context, q *db.Queries, now time.Time) error {
 	if err := q.RemoveMail(ctx, a.row.ID); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/mail"
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
@@ -18,7 +19,6 @@ import (
 	"holon/modules/user/internal/links"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
-	"holon/modules/mail"
 )
 
 func TestRetriesAndGivingUp(t *testing.T) {

@@ -1,5 +1,5 @@
 // Package callsize has the limits on the size of a call, its reply and its error. Package wire applies them between nodes, and package
-// rpc in one process under --strict.
+// dispatch in one process under --strict.
 package callsize
 
 import (

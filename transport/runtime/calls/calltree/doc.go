@@ -1,10 +1,10 @@
-// Package calltree helps packages rpc, web and adapter to record the calls of a request as a callctx.Tree, for the meter.
+// Package calltree helps packages dispatch, web and adapter to record the calls of a request as a callctx.Tree, for the meter.
 //
 //   - A [Sampler] decides which requests of a route are measured.
 //   - [OriginOf] finds the source line and the goroutine of a measured call.
 //   - A [Recorder] collects the calls of a handler and encodes them as a report, which [ApplyReport] reads on the caller's node.
 //
-// The package is holon's machinery. Package cmd/internal/node/meter analyses the trees, and docs/split.md shows "holon meter" in use.
+// Package cmd/internal/node/meter analyses the trees, and docs/split.md shows "holon meter" in use.
 //
 // docs/reference/meter.md says what counts as a call, and how the report and the forecast are made.
 //

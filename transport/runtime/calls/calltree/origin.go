@@ -30,7 +30,7 @@ func (b *skipCallSiteContext) Value(key any) any {
 // Brief returns a context that makes tracing a handler's calls cheaper: the [Origin] of the first call omits the source line and the
 // goroutine. Finding them is the main cost of recording a call, and they are needed only to order several calls.
 //
-// The handlers that package rpc calls with this context get such a context too.
+// The handlers that package dispatch calls with this context get such a context too.
 func Brief(ctx context.Context) context.Context { return &skipCallSiteContext{Context: ctx} }
 
 // IsBrief reports whether ctx is marked for cheaper recording of calls, which omits the source line of a handler's first call. [Brief]
@@ -46,7 +46,7 @@ type Origin struct {
 	Brief bool
 }
 
-// OriginOf returns the source line and the goroutine from which the current call to a module is made. Package rpc calls it on the
+// OriginOf returns the source line and the goroutine from which the current call to a module is made. Package dispatch calls it on the
 // caller's goroutine.
 func OriginOf(ctx context.Context) Origin {
 	b, isBrief := ctx.Value(skipCallSiteKey{}).(*skipCallSiteContext)
@@ -57,7 +57,7 @@ func OriginOf(ctx context.Context) Origin {
 	return o
 }
 
-// findCallSite returns the source line that made the current call, skipping package rpc and the generated client on the stack.
+// findCallSite returns the source line that made the current call, skipping package dispatch and the generated client on the stack.
 //
 // goroutine is 0 if the call runs on the handler's own goroutine, which shows as a transport package further up the stack. Otherwise
 // the handler has started this goroutine, and the result is its ID.

@@ -59,7 +59,7 @@ type checkedFields struct {
 }
 
 // SetHistory tells the dispatcher which fields of a module's methods earlier releases had. Without that, it can find a renamed field, but
-// takes a removed field for an added one. It is holon's machinery.
+// takes a removed field for an added one.
 func (d *Dispatcher) SetHistory(c contract.Contract, h shape.History) {
 	versions := h.Contracts[c.Module]
 	d.fieldCheckers.Store(c.Module, &fieldChecker{removed: h.Removed, versions: versions, since: versions[shape.Digest(shape.CallsOf(c))]})

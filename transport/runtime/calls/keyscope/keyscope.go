@@ -1,6 +1,6 @@
-// Package keyscope describes the work in which an idempotency key is used, so that package replies can tell a repeat from another
-// request with the same key. The description travels in the context and in a call's header. A field of contract.Once would change every
-// contract that has a key, and a request body could set it. The package is holon's machinery.
+// Package keyscope describes the work in which an idempotency key is used, so that package replies can tell a repeat from another request
+// with the same key. The description travels in the context and in a call's header. A field of contract.Once would change every contract
+// that has a key, and a request body could set it.
 package keyscope
 
 import (
@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"uuid"
 
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/callctx"

@@ -1,4 +1,4 @@
-// Package bus carries messages from a relay to a consumer. It is holon's machinery.
+// Package bus carries messages from a relay to a consumer.
 //
 // [Direct] (direct.go) is the relay's publisher. It tries [Local] (local.go) first, which passes messages to a consumer in this process.
 // Otherwise it encodes them as a batch (batch.go), and sends that through a [Transport] (rpc.go). On the other node, [Local.ReceiveFrom]

@@ -1,4 +1,4 @@
-// Package codec reads and writes the released formats that pack several values into one string. It is holon's machinery.
+// Package codec reads and writes the released formats that pack several values into one string.
 //
 // Each release stores and forwards only the fields that it knows. So newer data was added to older fields, where it survives a rolling
 // upgrade, a backup and a return to the release before:

@@ -1,4 +1,4 @@
-// Package jobs runs the events that may take longer than a delivery, and has the rules for what becomes of them. It is holon's machinery.
+// Package jobs runs the events that may take longer than a delivery, and has the rules for what becomes of them.
 //
 // Two pure functions make the decisions:
 //

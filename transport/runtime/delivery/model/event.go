@@ -1,4 +1,4 @@
-// Package model has the data types, ports and small helpers that the parts of package events share. It is holon's machinery.
+// Package model has the data types, ports and small helpers that the parts of package delivery share.
 //
 //   - event.go has [Event] and [Delivery], and converts an event to and from a watermill message.
 //   - envelope.go has [Envelope], and failure.go has [Failure]. Both are the typed form of what released types hold in strings, which
@@ -22,7 +22,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"uuid"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"go.opentelemetry.io/otel/attribute"

@@ -1,4 +1,4 @@
-// Package reconcile repairs differences between a module's event log and a subscriber's inbox. It is holon's machinery.
+// Package reconcile repairs differences between a module's event log and a subscriber's inbox.
 //
 //   - [MissedDeliveryCreator] creates the deliveries that are missing because the publishing node did not know the subscriber yet.
 //   - [Reconciler] compares the log with the inbox after either may have been restored from a backup, and corrects the subscriber.

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
-	"uuid"
 
 	"holon/transport/runtime/encoding/uuidv7"
 )

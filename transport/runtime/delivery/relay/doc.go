@@ -74,8 +74,8 @@
 //
 // # Outlets
 //
-// An outlet is a subscriber outside the program, such as a broker (see modules/runtime/messaging/outlets). The relay treats it differently in three
-// ways:
+// An outlet is a subscriber outside the program, such as a broker (see modules/runtime/messaging/outlets). The relay treats it differently
+// in three ways:
 //
 //   - The backlog has its own limit. After a count of the backlog, at most every 5 seconds, the delivering node drops the oldest deliveries
 //     beyond the limit, 500 at a time. It does not refuse writes, because a broker's outage must not stop the application. The cost is that

@@ -1,5 +1,5 @@
-// Package payload encodes events and stored replies as JSON. It works like encoding/json, except that protobuf messages get their
-// canonical JSON form, with the field names of the .proto file. The package is holon's machinery.
+// Package payload encodes events and stored replies as JSON. It works like encoding/json, except that protobuf messages get their canonical
+// JSON form, with the field names of the .proto file.
 package payload
 
 import (

@@ -2,7 +2,7 @@
 // type (fields.go), compares two such lists or a list with a payload (diff.go), and decodes a payload only if no field is lost (read.go).
 // conversions.go finds the methods that convert an earlier type.
 //
-// The package is holon's machinery. Authors only write the ConvertFrom methods that docs/change.md describes.
+// Authors only write the ConvertFrom methods that docs/change.md describes.
 package shape
 
 import (

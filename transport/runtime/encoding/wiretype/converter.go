@@ -1,5 +1,5 @@
-// Package wiretype prepares the values of a contract for an encoder that cannot handle all of their fields. It converts a value to and
-// from a wire type, which has the same structure, but a simpler type in place of each such field. It is machinery of packages rpc and
+// Package wiretype prepares the values of a contract for an encoder that cannot handle all of their fields. It converts a value to and from
+// a wire type, which has the same structure, but a simpler type in place of each such field. It is machinery of packages dispatch and
 // payload.
 //
 // cbor.go has the rules for calls, and json.go those for events. converter.go walks through pointers, containers and structs. text.go and

@@ -7,7 +7,7 @@
 // (serve.go, response.go), so a handler behaves the same wherever it runs.
 //
 // The adapter is not a proxy. The gateway decides on access, routing, timeouts and retries. Calls between modules go through package
-// rpc.
+// dispatch.
 //
 // A grpc.Server is served through its ServeHTTP, so that its methods get the request's context. That path of grpc-go defeats a
 // client's retry policy, which grpc_trailers.go mends.

@@ -1,4 +1,4 @@
-// Package binding fills the input of a typed route from a request. It is machinery of package web.
+// Package binding fills the input of a typed route from a request.
 //
 // When a route is added, [NewInput] finds out where each field comes from, and refuses a field that cannot work (input.go, check.go).
 // For each request, [Input.Read] (read.go) fills the parameters (param.go) and the JSON body (body.go) or the form (form.go). One

@@ -54,7 +54,7 @@ func newRequestObserver(p Params) requestObserver {
 func (o *requestObserver) beginRequest(w *response, r *http.Request) context.Context {
 	state := &w.state
 	state.start, state.route, state.log = time.Now(), routestats.NoRoute, o.log
-	state.id = uuid.NewV7().String() // sorts by time
+	state.id = uuid.NewV7().String()                            // sorts by time
 	header, values := w.Header(), []string{"nosniff", state.id} // one allocation for both
 	state.hostNosniff = header["X-Content-Type-Options"]
 	state.hostRequestID = header[RequestIDHeader]

@@ -205,8 +205,7 @@ func (d *dispatcher) serveModule(w http.ResponseWriter, r *http.Request, module 
 // slow.
 func SetSubject(w http.ResponseWriter, subject string) { requestStateOf(w).subject = subject }
 
-// SetTenant stores the ID of a request's tenant for the request's record and log entries. It does not change the request's context. Only
-// holon itself calls it.
+// SetTenant stores the ID of a request's tenant for the request's record and log entries. It does not change the request's context.
 func SetTenant(w http.ResponseWriter, tenant string) { requestStateOf(w).tenant = tenant }
 
 // ArrivalTime returns when a request arrived, before any wait because the node was overloaded. Outside of an API it returns the

@@ -2,7 +2,7 @@
 // gets an outerWriter, and the handler gets an innerWriter, which falls back to the outerWriter for methods that a middleware's writer
 // lacks.
 //
-// The package is holon's machinery. Packages web and adapter use it, and decide which requests pass through middleware.
+// Packages httpapi and adapter use it, and decide which requests pass through middleware.
 package httpchain
 
 import (

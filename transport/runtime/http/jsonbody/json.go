@@ -1,5 +1,5 @@
 // Package jsonbody says how Go types appear in the JSON of a typed route, and encodes replies with [EncodeReply]. Package decode reads
-// requests. It is machinery of package web.
+// requests.
 package jsonbody
 
 import (

@@ -1,5 +1,5 @@
-// Package linger closes a connection on which the peer is still sending a request body. It does not parse HTTP, so the caller decides
-// when to use it. The package is holon's machinery.
+// Package linger closes a connection on which the peer is still sending a request body. It does not parse HTTP, so the caller decides when
+// to use it.
 package linger
 
 import (

@@ -1,6 +1,5 @@
-// Package openapi makes a true OpenAPI document of huma's. [Schemas] describes requests and replies as they are
-// read and written, [Render] writes the document, [Mount] serves it with a page that shows it, and a [Checker] holds
-// replies against it. It is machinery of package web.
+// Package openapi makes a true OpenAPI document of huma's. [Schemas] describes requests and replies as they are read and written, [Render]
+// writes the document, [Mount] serves it with a page that shows it, and a [Checker] holds replies against it.
 package openapi
 
 import (

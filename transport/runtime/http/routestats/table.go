@@ -1,4 +1,4 @@
-// Package routestats counts, times and samples the requests of each HTTP route. It is machinery of package web.
+// Package routestats counts, times and samples the requests of each HTTP route.
 //
 // A [Table] has one [Route] for each route and method. A request calls [Route.Begin] and [Route.End], which update the Prometheus
 // metrics, and some requests also record their tree of calls through a [Sampling] (samples.go). The table reports the results as

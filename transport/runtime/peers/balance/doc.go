@@ -1,5 +1,4 @@
-// Package balance picks the instance that receives a call. Calls between modules and the gateway's proxy both use it. It is holon's
-// machinery, and module authors do not need it.
+// Package balance picks the instance that receives a call. Calls between modules and the gateway's proxy both use it.
 //
 // A [Set] holds the instances of a module or service, each as an [Entry]. The caller picks an entry, makes the call, and reports the
 // [Outcome]. If there is no instance, it can [Wait] for one. The package opens no connections, and the caller decides on retries,

@@ -1,4 +1,4 @@
-// Package mesh connects one node to the other nodes of its cluster. It is holon's machinery, and module authors do not need it.
+// Package mesh connects one node to the other nodes of its cluster.
 //
 // A [Node] combines dispatch.Remote for outgoing calls, wire.Server for incoming calls, and adapter.Port for HTTP requests from other
 // gateways. It also supplies the handshake of each connection. Real nodes and the nodes of modulestest both use it, so a test reaches

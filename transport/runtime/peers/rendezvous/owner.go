@@ -1,5 +1,4 @@
 // Package rendezvous divides work among nodes without coordination: all nodes that have the same list of nodes compute the same owner.
-// It is holon's machinery, and module authors do not need it.
 package rendezvous
 
 import (

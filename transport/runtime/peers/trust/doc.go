@@ -1,5 +1,4 @@
-// Package trust authenticates nodes to each other: their connections, their gossip packets, and the principals on whose behalf they
-// call. It is holon's machinery, and module authors do not need it.
+// Package trust authenticates nodes to each other: their connections, their gossip packets, and the principals on whose behalf they call.
 //
 // Every node has a certificate from its cluster's [Authority]. The certificate names the node in a SPIFFE URI, and has a DNS name for
 // each permission:

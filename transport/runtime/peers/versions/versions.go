@@ -1,5 +1,5 @@
-// Package versions parses the versions of a service, and selects among them by a constraint such as ^1.2. It works on version strings
-// only, and not on instances. It is holon's machinery, and module authors do not need it.
+// Package versions parses the versions of a service, and selects among them by a constraint such as ^1.2. It works on version strings only,
+// and not on instances.
 package versions
 
 import (

@@ -1,6 +1,5 @@
-// Package wire is the protocol between nodes: one framed connection that carries many calls at once. It sends a method name and
-// a body, and returns the body of the reply or an error. Package rpc decides which node to call, encodes the bodies, and retries.
-// This package is holon's machinery. Module authors do not need it.
+// Package wire is the protocol between nodes: one framed connection that carries many calls at once. It sends a method name and a body, and
+// returns the body of the reply or an error. Package dispatch decides which node to call, encodes the bodies, and retries.
 //
 // The node that dials makes the calls, and the node that accepts serves them. Two nodes that call each other have two connections. That
 // costs one more socket for each pair of nodes, but a go-away then ends the calls of exactly one direction.

@@ -18,7 +18,7 @@ type Request struct {
 	Caller    string
 	Principal contract.Principal
 	// Signature is the gateway's signature of Principal, with which the receiver verifies that a gateway has authenticated the user.
-	Signature       contract.Signature
+	Signature  contract.Signature
 	Trace      trace.SpanContext
 	Idempotent bool
 	Body       []byte

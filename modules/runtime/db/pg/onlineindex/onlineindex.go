@@ -1,5 +1,4 @@
-// Package onlineindex adds indexes to holon's own PostgreSQL tables while nodes write to them. It is machinery of storage and its
-// subpackages.
+// Package onlineindex adds indexes to holon's own PostgreSQL tables while nodes write to them.
 //
 // A migration cannot do that for a large table. A plain CREATE INDEX stops the table's writes. CREATE INDEX CONCURRENTLY would delay the
 // node's start until it has finished, and until every older transaction has ended, such as a dump. So a statement that profits from such

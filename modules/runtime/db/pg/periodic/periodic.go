@@ -1,5 +1,5 @@
 // Package periodic combines the statements that each module of a node repeats on PostgreSQL, such as the renewal of a lease, into one
-// statement for the node. It is machinery of storage and its subpackages.
+// statement for the node.
 //
 // The modules' loops wake at the same moment (wake.NextTick). The first caller waits briefly for the others, and then sends their
 // statements as the parts of one WITH. No module is registered here, so a module that has stopped is simply not part of the next statement.

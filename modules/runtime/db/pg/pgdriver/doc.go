@@ -1,4 +1,4 @@
-// Package pgdriver is holon's database/sql driver for PostgreSQL, built on pgx's connections. It is machinery of package storage, and
+// Package pgdriver is holon's database/sql driver for PostgreSQL, built on pgx's connections. It is machinery of package moduledb, and
 // module authors do not use it directly.
 //
 // Storage has three drivers, which are layers. Package sqldriver, on top, routes the statements of moduledb.SQL to a module's readers

@@ -1,5 +1,5 @@
-// Package presence finds the nodes that have a module's PostgreSQL schema open. It reads their leases and sessions, and can keep
-// further nodes out. Package storage writes the leases. It is machinery of storage and of db copy.
+// Package presence finds the nodes that have a module's PostgreSQL schema open. It reads their leases and sessions, and can keep further
+// nodes out. Package moduledb writes the leases. It is machinery of storage and of db copy.
 package presence
 
 import (

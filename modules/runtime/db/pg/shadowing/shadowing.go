@@ -1,5 +1,5 @@
 // Package shadowing finds out whether a module's schema would hide an application's tables from the application's own connections.
-// PostgreSQL's default search path begins with the schema that is named like the role. It is machinery of package storage.
+// PostgreSQL's default search path begins with the schema that is named like the role.
 package shadowing
 
 import (

@@ -1,4 +1,4 @@
-// Package tenantrole finds the PostgreSQL role under which the statements of tenants run. It is machinery of package storage.
+// Package tenantrole finds the PostgreSQL role under which the statements of tenants run.
 //
 // A node's role owns the module's tables, so policies do not apply to it, and migrations, copies and dumps see all rows. A tenant's statement
 // switches to a second role, which owns nothing.

@@ -14,7 +14,7 @@ type Chain struct {
 	Next *pgdriver.CommitStatement
 	// HasBegun tells a write function that its transaction has run that statement. Otherwise the function must run the statement itself.
 	HasBegun bool
-	// Session holds the begun transaction between two writes, and is otherwise nil. Only package storage uses it.
+	// Session holds the begun transaction between two writes, and is otherwise nil. Only package moduledb uses it.
 	Session interface{ Abandon() }
 }
 

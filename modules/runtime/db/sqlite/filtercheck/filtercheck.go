@@ -1,4 +1,4 @@
-// Package filtercheck stands in for row-level security on SQLite, as far as that is possible. It is machinery of package storage.
+// Package filtercheck stands in for row-level security on SQLite, as far as that is possible.
 //
 // SQLite cannot add a tenant's filter to a statement. But a [Checker] refuses a statement that touches a protected table without a tenant, as
 // PostgreSQL does. Under --strict and in tests, it also reports each statement that scans such a table without comparing the tenant's column.

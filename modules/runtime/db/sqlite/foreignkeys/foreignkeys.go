@@ -1,4 +1,4 @@
-// Package foreignkeys protects referential integrity while SQLite runs a migration. It is machinery of package storage.
+// Package foreignkeys protects referential integrity while SQLite runs a migration.
 //
 // A migration normally runs with foreign keys on, so that ON DELETE and ON UPDATE act as they do on PostgreSQL. That is not possible
 // for a migration that rebuilds a table: DROP TABLE would delete all rows that refer to the table, and the setting cannot change

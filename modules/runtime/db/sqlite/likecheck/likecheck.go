@@ -1,4 +1,4 @@
-// Package likecheck warns when a LIKE on SQLite has another result than it would have on PostgreSQL. It is machinery of package storage,
+// Package likecheck warns when a LIKE on SQLite has another result than it would have on PostgreSQL. It is machinery of package moduledb,
 // which uses it only under --strict and in tests.
 //
 // The package reads no SQL. SQLite runs each LIKE through its function like(), so a [Checker] replaces that function on a module's

@@ -1,4 +1,4 @@
-// Package sqliteconn runs statements on connections of SQLite's driver, without database/sql. It is machinery of package storage.
+// Package sqliteconn runs statements on connections of SQLite's driver, without database/sql.
 //
 // A [Conn] prepares each statement once, because SQLite's driver has no such cache. A [Pool] lends the read connections of a module
 // (pool.go). Package sqldriver borrows them directly, and the queries of moduledb.Bind through the pool's sql.DB (sql.go). So both share one

@@ -1,6 +1,6 @@
-// Package sqlitefile opens and checks SQLite database files. It has the connection settings for each way in which package storage uses
-// a file (connect.go), the paths of a file and its journal (paths.go), and SQLite's result codes and integrity checks (errors.go).
-// It also finds the line of a syntax error (syntax.go).
+// Package sqlitefile opens and checks SQLite database files. It has the connection settings for each way in which package moduledb uses a
+// file (connect.go), the paths of a file and its journal (paths.go), and SQLite's result codes and integrity checks (errors.go). It also
+// finds the line of a syntax error (syntax.go).
 //
 // The package is holon's machinery, and has no notion of modules.
 package sqlitefile

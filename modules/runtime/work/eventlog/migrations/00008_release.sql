@@ -1,5 +1,5 @@
 -- +goose Up
--- What the release that last started here has declared, and what its predecessors have left. Package modules/internal/release has the formats.
+-- What the release that last started here has declared, and what its predecessors have left. Package release has the formats.
 CREATE TABLE holon_release (
   one      INTEGER PRIMARY KEY CHECK (one = 1),
   digest   text NOT NULL,
