@@ -2,7 +2,6 @@ module grants
 
 go 1.27.0
 
-
 replace holon => ../../..
 
 require (

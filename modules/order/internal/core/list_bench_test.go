@@ -49,10 +49,7 @@ func fillOrders(t testing.TB, s *testStore, n int) {
 				return err
 			}
 			for range min(n-done, 5000) {
-				id, err := uuid.NewV7()
-				if err != nil {
-					return err
-				}
+				id := uuid.NewV7()
 				o := order.Order{ID: id.String(), UserID: "ada", Status: order.Confirmed, Currency: "EUR", Total: 1, Version: 1, CreatedAt: now, UpdatedAt: now,
 					Items: []order.Item{{SKU: "pen", Quantity: 1, UnitPrice: 1}}}
 				if done%1000 == 0 {

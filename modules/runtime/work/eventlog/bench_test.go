@@ -35,11 +35,8 @@ func BenchmarkOnce(b *testing.B) {
 	m := openModule(b, b.TempDir())
 	b.ReportAllocs()
 	together(b, func(ctx context.Context, _ int64) error {
-		id, err := uuid.NewV7()
-		if err != nil {
-			return err
-		}
-		_, err = m.HandleOne(ctx, model.Receipt{Subscriber: mailer, Event: id.String()}, func(context.Context) error { return nil })
+		id := uuid.NewV7()
+		_, err := m.HandleOne(ctx, model.Receipt{Subscriber: mailer, Event: id.String()}, func(context.Context) error { return nil })
 		return err
 	})
 }
