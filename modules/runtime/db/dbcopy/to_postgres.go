@@ -59,7 +59,7 @@ func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 		err = &ExistsError{Module: c.module, Where: c.Server.Where(), StoreID: c.schemaState.StoreID, Server: true}
 	}
 	if err == nil { // the commit of this or an earlier copy may not have reached the standby
-		err = postgres.Session{Conn: c.conn}.Confirm(ctx)
+		err = postgres.WaitForStandby(ctx, c.conn)
 	}
 	if err != nil {
 		return err

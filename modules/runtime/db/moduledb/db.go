@@ -52,8 +52,8 @@ type Params struct {
 	// changes nor migrates that schema, and fails on SQLite.
 	Adopt string
 	// ReservedTables names the tables of holon's components, including those that the module does not use. Open warns about a table of the
-	// module with such a name. holon sets the field, which is a pointer so that Params can be compared with ==.
-	ReservedTables *[]string
+	// module with such a name.
+	ReservedTables []string
 	// SharedCommits lets concurrent writes share a transaction, as modules.SharedCommits describes.
 	SharedCommits bool
 	// Tenant is the name of the context value of modules.Tenant, or empty for a module without tenants.
@@ -148,9 +148,7 @@ func newDB(p Params) *DB {
 		config.Database = new(p.Server.Database) // a copy, because the caller may modify its Server later
 	}
 	parts := engine.NewParts(config)
-	if p.ReservedTables != nil {
-		parts.Migrations.ReservedTables = *p.ReservedTables
-	}
+	parts.Migrations.ReservedTables = p.ReservedTables
 	d := &DB{
 		module: p.Module, adopted: p.Adopt, log: p.Log, parts: parts, gate: &parts.Gate,
 		lifecycleLock: semaphore.NewWeighted(1), unregisterMetrics: func() {},

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/db/store"
@@ -84,7 +84,7 @@ func TestAnErrorThatIsSwallowed(t *testing.T) {
 		require.True(t, storage.IsUnique(q.Insert(ctx, "a", "2")))
 		return nil
 	})
-	require.ErrorIs(t, err, postgres.ErrRolledBack)
+	require.ErrorIs(t, err, pgdriver.ErrRolledBack)
 	require.Equal(t, map[string]string{"a": "1"}, s.All(t, t.Context()))
 }
 

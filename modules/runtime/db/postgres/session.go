@@ -9,21 +9,13 @@ import (
 	"holon/modules/runtime/db/pg/pgdriver"
 )
 
-// Session gives access to the state of the driver's session behind a connection.
-type Session struct {
-	*sql.Conn
-}
-
-// ErrRolledBack reports that the server turned a commit into a rollback, because an earlier statement had failed.
-var ErrRolledBack = pgdriver.ErrRolledBack
-
-// Confirm makes sure that a failover cannot lose data that this session has read. It rolls back any open transaction, and waits until
+// WaitForStandby makes sure that a failover cannot lose data that conn has read. It rolls back any open transaction, and waits until
 // the synchronous standby has that data. It does not wait if there is no standby, after a commit with changes, or if the transaction
 // had no statement.
 //
-// The session must use a module's schema. After an error, the caller must close the connection.
-func (s Session) Confirm(ctx context.Context) error {
-	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
+// conn must use a module's schema. After an error, the caller must close the connection.
+func WaitForStandby(ctx context.Context, conn *sql.Conn) error {
+	return pgdriver.WithSession(conn, func(s *pgdriver.Session) error {
 		defer s.End()
 		return s.WaitForStandby(ctx)
 	})

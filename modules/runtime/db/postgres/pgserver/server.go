@@ -1,7 +1,7 @@
 // Package pgserver runs PostgreSQL servers for tests, using the programs installed on the machine. It is part of holon's machinery,
 // shared by postgrestest and modulestest.
 //
-// It must not import pgx's stdlib package, which needs a Go module that is missing from the go.sum of existing programs.
+// It must not import pgx's stdlib package, which would add a Go module to the go.sum of every program.
 package pgserver
 
 import (
