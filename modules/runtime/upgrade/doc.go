@@ -32,6 +32,7 @@
 //
 //   - The hashes of a reply as white space after its JSON: trailer.go in package replies.
 //   - A run inside a placeholder step: placeholder.go in package flow.
+//   - The name *web.Problem in the recorded errors of a run: storedTypeName in package flow.
 //   - Fields that are packed into a string: transport/runtime/delivery/codec, and the name of a lease in package relay.
 //   - A module's name with a release after it, in holon_store: ReleaseSeparator in package migrate.
 //   - Join tokens without a time and an authority: invitations.go in package trust. No lock guards the file, so rewriting it could undo a

@@ -55,8 +55,16 @@ type cause struct {
 // processID begins each cause.Address from this process.
 var processID = rand.Text()[:8]
 
+// storedTypeName returns the name under which runs record an error's type. That is the name which authors write, also for an alias.
+func storedTypeName(t reflect.Type) string {
+	if t.String() == "*httpapi.Problem" {
+		return "*web.Problem"
+	}
+	return t.String()
+}
+
 func causeOf(err error) cause {
-	c := cause{Type: reflect.TypeOf(err).String(), Text: oneLine(fmt.Sprint(err))}
+	c := cause{Type: storedTypeName(reflect.TypeOf(err)), Text: oneLine(fmt.Sprint(err))}
 	if reflect.TypeOf(err).Kind() == reflect.Pointer {
 		c.Address = fmt.Sprintf("%s%p", processID, err)
 	}
@@ -228,14 +236,14 @@ func (f *failure) is(target error) answer {
 // as answers errors.As, and sets the value that target points to.
 func (f *failure) as(target any) answer {
 	t := reflect.TypeOf(target).Elem()
-	i := slices.IndexFunc(f.Causes, func(c cause) bool { return c.Type == t.String() })
+	i := slices.IndexFunc(f.Causes, func(c cause) bool { return c.Type == storedTypeName(t) })
 	byCauses := no
 	if i >= 0 {
 		byCauses = yes
 	} else if len(f.Causes) >= maxCauses || slices.ContainsFunc(f.Causes, func(c cause) bool { return c.mayBe(t) }) {
 		byCauses = unknown
 	}
-	found := f.ask("as "+t.String(), byCauses, func(live error) bool { return errors.As(live, reflect.New(t).Interface()) })
+	found := f.ask("as "+storedTypeName(t), byCauses, func(live error) bool { return errors.As(live, reflect.New(t).Interface()) })
 	if found != yes {
 		return found
 	}
