@@ -137,6 +137,24 @@ func TestColumnAndTrailerEachHaveTheHashes(t *testing.T) {
 	}
 }
 
+func TestOwnTableMayHaveTheDefaultName(t *testing.T) {
+	t.Parallel()
+	migrations := fstest.MapFS{"1_replies.sql": {Data: []byte(`-- +goose Up
+		CREATE TABLE stored_replies (subject text, operation text, key text, fingerprint bytea, answer text, created_at bigint,
+			PRIMARY KEY (subject, operation, key));`)}}
+	log := slog.New(slog.DiscardHandler)
+	db, err := moduledb.New(moduledb.Params{Module: "till", Dir: t.TempDir(), Migrations: migrations, Log: log})
+	require.NoError(t, err)
+	store := NewOnTable(db, defaultTable, log)
+	require.NoError(t, db.Open(t.Context()))
+	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
+	for _, price := range []int{1, 2} {
+		reply, _, err := Do(t.Context(), store, "till.sell", contract.Once{Key: "k"}, func(context.Context) (int, error) { return price, nil })
+		require.NoError(t, err)
+		require.Equal(t, 1, reply)
+	}
+}
+
 func TestReplacedReplyDoesNotKeepItsHashes(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -42,6 +42,8 @@ type Store struct {
 	log         *slog.Logger
 	skipsClaims bool
 	table       string
+	// hasHashes is true if the table has the column hashes. A module's own table lacks it.
+	hasHashes bool
 	// removedFields returns the fields that a release has removed from a type of replies.
 	removedFields func(reflect.Type) []string
 	// history returns what the running release knows about the calls of other releases.
@@ -82,11 +84,15 @@ const (
 func New(db *moduledb.DB, log *slog.Logger) *Store {
 	migrations, _ := fs.Sub(migrationFiles, "migrations") // Sub fails only for an invalid name
 	db.Attach(Tables().Migrations, migrations)
-	return NewOnTable(db, defaultTable, log)
+	return newStore(db, defaultTable, true, log)
 }
 
 // NewOnTable is like [New], for a module whose own migrations have created a table with the first six columns of stored_replies.
 func NewOnTable(db *moduledb.DB, table string, log *slog.Logger) *Store {
+	return newStore(db, table, false, log)
+}
+
+func newStore(db *moduledb.DB, table string, hasHashes bool, log *slog.Logger) *Store {
 	qualify := ownschema.Qualifier(db)
 	forTable := func(text string) string {
 		if table != defaultTable { // the module's search path finds a table of the module, even in an adopted schema
@@ -96,7 +102,7 @@ func NewOnTable(db *moduledb.DB, table string, log *slog.Logger) *Store {
 	}
 	find := findSQL
 	put := putSQL
-	if table != defaultTable {
+	if !hasHashes {
 		find = strings.Replace(findSQL, "hashes", "NULL", 1)
 		put = putWithoutHashesSQL
 	}
@@ -109,6 +115,7 @@ func NewOnTable(db *moduledb.DB, table string, log *slog.Logger) *Store {
 		return q, err
 	})
 	s := &Store{queries: queries, db: db, readDurable: queries.Read, log: log, now: time.Now, table: table, removedFields: func(reflect.Type) []string { return nil }}
+	s.hasHashes = hasHashes
 	s.history = func() History { return History{} }
 	s.findSQL = forTable(find)
 	s.countEarlierClaimsSQL = forTable(countEarlierClaimsSQL)
@@ -147,7 +154,7 @@ func (s *Store) put(ctx context.Context, subject, operation string, once contrac
 		createdAt = now.Add(jobTTL - TTL) // a row lasts longer by being postdated
 	}
 	args := []any{subject, operation, once.Key, fingerprint, string(hashes.AppendTrailer(encoded)), createdAt.UnixMicro()}
-	if s.table == defaultTable {
+	if s.hasHashes {
 		args = append(args, hashes.Column(createdAt.UnixMicro()))
 	}
 	args = append(args, now.Add(-TTL).UnixMicro())
