@@ -43,6 +43,8 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 			switch {
 			case limit < 1 || limit > admin.MaxRows:
 				return exit.UsageError(c, fmt.Sprintf("--limit must be from 1 to %d, not %d", admin.MaxRows, limit))
+			case len(args) == 1 && args[0] == "":
+				return exit.UsageError(c, "the trace ID is empty: give one, or leave it out to list all requests")
 			case failedOnly && slowOnly, failedOnly && refusedOnly, slowOnly && refusedOnly:
 				return exit.UsageError(c, "--failed, --slow and --refused exclude each other: use one of them, or none to list all requests")
 			case failedOnly:
