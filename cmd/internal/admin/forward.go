@@ -17,6 +17,6 @@ type ForwardedReply struct {
 	Body        []byte `json:"body"`
 }
 
-// NotForwardablePrefix begins the error message with which a node refuses a path that peers may not request. The console and release
-// 0.6 match this text, so it must not change.
+// NotForwardablePrefix begins the error message with which a node refuses a path that peers may not request. Release
+// 0.6 matches this text, so it must not change.
 const NotForwardablePrefix = "nodes answer each other for"

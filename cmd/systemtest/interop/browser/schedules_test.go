@@ -2,19 +2,13 @@ package browser
 
 import (
 	"fmt"
-	"net/http"
-	"net/http/httptest"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process/nodetest"
-	"holon/transport/status"
-	"holon/transport/web"
 )
 
 // TestRunScheduleAndTimerByKeyboard runs a schedule and a timer of another node than the console's.
@@ -64,8 +58,8 @@ func TestRunScheduleAndTimerByKeyboard(t *testing.T) {
 	require.Empty(t, b.takeErrors())
 }
 
-// TestSchedulesOfAMixedCluster shows a module with two replicas of an older release, and a node that does not respond.
-func TestSchedulesOfAMixedCluster(t *testing.T) {
+// TestSchedulesOfSeveralNodes shows a module with two replicas, and a node that does not respond.
+func TestSchedulesOfSeveralNodes(t *testing.T) {
 	t.Parallel()
 	responses := adminResponses()
 	responses["/cluster"] = object{"asked": "a", "nodes": []object{
@@ -75,20 +69,11 @@ func TestSchedulesOfAMixedCluster(t *testing.T) {
 		{"node": "d", "status": statusResponse("d", "order", "")},
 	}}
 	s := startFakeAdmin(t, threeNodeMap(), responses)
-	withOldNodes := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, "/schedules") {
-			web.WriteProblem(w, r, status.New(status.NotFound, "", "%s /requests, not for GET /schedules", admin.NotForwardablePrefix))
-			return
-		}
-		s.Config.Handler.ServeHTTP(w, r)
-	}))
-	t.Cleanup(withOldNodes.Close)
 	b := newTab(t, 1280, false)
-	b.open(withOldNodes.URL + "/console/#/schedules")
+	b.open(s.URL + "/console/#/schedules")
 	b.awaitText(".refusal", "Node c does not respond: no answer within 3s")
 	b.awaitText("main tr", "order.report order on b and 1 more 0 3 * * * Europe/Berlin")
 	b.awaitText("main tr", "failed: no such table")
-	b.awaitText("main tr", "The node runs an older release.")
 	b.saveScreenshot("schedules-mixed")
 	require.Equal(t, []int{2, 2}, evalJS[[]int](b, "[...document.querySelectorAll('main tbody')].map(rows => rows.childElementCount)"))
 }

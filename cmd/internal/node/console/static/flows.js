@@ -1,7 +1,6 @@
 // The Flows page: the runs of all nodes with their steps, and buttons that repair a run.
 import { desk, get, mayChange } from './node.js'
 import { act, address, at, columns, command, empty, filterField, filterOf, head, html, incomplete, nothing, only, quoted, refusal, repeat, tabs, watched } from './parts.js'
-import { isNodeTooOld } from './program.js'
 import { owner, ownerFlag, tenantFilter, tenantLabel } from './tenants.js'
 
 /**
@@ -71,7 +70,7 @@ async function load(filter, opened) {
     hasMore ||= Boolean(reply.more)
     return reply.items.map((/** @type {Run} */ run) => ({ ...run, node }))
   }, fault => {
-    if (!isNodeTooOld(fault)) problems.add(`Node ${node} did not list its runs: ${fault.message}`) // an old node has no flows
+    problems.add(`Node ${node} did not list its runs: ${fault.message}`)
     return []
   })
   const all = merge(await Promise.all(nodes.map(({ node }) => ask(node, filter))))
@@ -85,7 +84,7 @@ async function load(filter, opened) {
 /** @param {Run} run @returns {Promise<Run>} */
 const withValues = run => get(desk(run.node, '/flows/run'), { flow: run.flow, key: run.key, ...owner(run) }).then(
   reply => ({ ...reply, node: run.node }),
-  fault => ({ ...run, values_withheld: isNodeTooOld(fault) ? `node ${run.node} runs an older release` : fault.message }))
+  fault => ({ ...run, values_withheld: fault.message }))
 
 /** Sorts the runs and keeps each once, because the replicas of a module list the same runs. @param {Run[][]} lists */
 const merge = lists => [...new Map(lists.flat().map(run => [runID(run), run])).values()]

@@ -56,7 +56,7 @@ const route = (r, to) => html`<tr><td><a href=${to}><bdi>${r.route}</bdi></a>
     <small class=${r.failing ? 'failing' : 'soft'}>${many(r.requests, r.failing ? 'failed request' : 'request')}</small></td>
   <td data-name="calls" class="n">${count(r.calls)}</td><td data-name="in a row" class="n">${count(r.in_a_row)}</td>
   <td data-name="needs">${r.needs.map(n => n.when === 'always' ? n.module : `${n.module} (${n.when})`).join(', ') || '–'}
-    ${r.unseen ? html`<small class="waiting">Calls made by ${r.unseen.join(', ')} are missing: an older release does not report them.</small>` : nothing}</td>
+    ${r.unseen ? html`<small class="waiting">Calls made by ${r.unseen.join(', ')} are missing, because they were not reported.</small>` : nothing}</td>
   <td data-name="now" class="n">${took(r.took_ns)}</td><td data-name="forecast" class="n"><strong>${took(r.forecast_ns)}</strong></td></tr>`
 
 /** tree is the request with the most calls. @param {Metered} r */

@@ -1,5 +1,5 @@
 // Loads what the program declares, and works out where a browser reaches its gateway. Several pages use this.
-import { desk, gateway, get, Refusal } from './node.js'
+import { desk, gateway, get } from './node.js'
 
 /**
  * @typedef {{method: string, path: string, public: boolean, keyed: boolean, knows?: boolean, roles?: string[]}} ModuleRoute
@@ -25,24 +25,13 @@ import { desk, gateway, get, Refusal } from './node.js'
  */
 
 /**
- * Reports whether a node refused a request because its release does not have the route.
- * @param {unknown} fault
- */
-export function isNodeTooOld(fault) {
-  return fault instanceof Refusal && (fault.status === 501 || fault.message.startsWith('nodes answer each other for'))
-}
-
-/**
  * Loads the program's description from a gateway, because only a gateway knows the routes.
  * @param {string} [gatewayNode] the node to ask; by default any that runs a gateway
  * @returns {Promise<Program>}
  */
 export async function loadProgram(gatewayNode = '') {
   const [status, members] = await Promise.all([gateway(gatewayNode), get('/members')])
-  const { modules, api } = await get(desk(status.node, '/program')).catch(fault => {
-    if (isNodeTooOld(fault)) return get('/program')
-    throw fault
-  })
+  const { modules, api } = await get(desk(status.node, '/program'))
   /** @type {{hosts: string[] | null}[]} */
   const certificates = status.gateway?.certificates || []
   return {

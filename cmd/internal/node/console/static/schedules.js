@@ -1,7 +1,6 @@
 // The Schedules page: the schedules and the pending timers of all nodes, each with a button that runs it now.
 import { desk, get } from './node.js'
 import { act, address, at, columns, command, empty, head, html, incomplete, nothing, only, quoted, refusal, repeat, span, watched } from './parts.js'
-import { isNodeTooOld } from './program.js'
 import { owner, ownerFlag, tenantFilter, tenantLabel } from './tenants.js'
 
 /**
@@ -22,11 +21,11 @@ export function open(query, redraw) {
 
   function view() {
     if (!page.data) return page.failure('Schedules')
-    const { modules, oldNodes, timers, problems } = page.data
+    const { modules, timers, problems } = page.data
     return html`${head('Schedules', page.tools())}
       ${refusal(page.fault)}
       ${incomplete(problems)}
-      <section class="sheet stack"><h2>Schedules</h2>${scheduleTable(modules, oldNodes, page.refresh)}</section>
+      <section class="sheet stack"><h2>Schedules</h2>${scheduleTable(modules, page.refresh)}</section>
       <section class="sheet stack"><h2>Timers</h2>${tenantFilter('schedules', { tenant })}${timerTable(timers, page.refresh)}</section>
       ${only()}`
   }
@@ -38,8 +37,8 @@ async function load(tenant) {
   /** @type {Cluster} */
   const cluster = await get('/cluster')
   const modules = runningModules(cluster)
-  const [oldNodes, { timers, problems }] = await Promise.all([findOldNodes(modules), loadTimers(modules, tenant)])
-  return { modules, oldNodes, timers, problems: [...nodeProblems(cluster), ...problems] }
+  const { timers, problems } = await loadTimers(modules, tenant)
+  return { modules, timers, problems: [...nodeProblems(cluster), ...problems] }
 }
 
 /**
@@ -74,13 +73,6 @@ function nodeProblems(cluster) {
 /** Returns the nodes to which commands for the modules go, each once. @param {RunningModule[]} modules */
 const commandNodes = modules => [...new Set(modules.map(module => module.nodes[0]))]
 
-/** Returns the nodes whose release is too old to run a schedule for another node. @param {RunningModule[]} modules */
-async function findOldNodes(modules) {
-  const nodes = commandNodes(modules.filter(module => module.schedules))
-  const isOld = await Promise.all(nodes.map(node => get(desk(node, '/schedules')).then(() => false, isNodeTooOld)))
-  return nodes.filter((_, i) => isOld[i])
-}
-
 /** Loads the earliest timers. It loads more than maxTimers if there are more. @param {RunningModule[]} modules @param {string} tenant */
 async function loadTimers(modules, tenant) {
   /** @type {Map<string, Timer>} */
@@ -102,17 +94,17 @@ const timerID = timer => `${timer.topic} ${timer.key}\n${timer.tenant}`
 /** @param {string} node */
 const nodeLink = node => html`<a href=${address('nodes', { node })}><bdi>${node}</bdi></a>`
 
-/** @param {RunningModule[]} modules @param {string[]} oldNodes @param {() => void} refresh */
-function scheduleTable(modules, oldNodes, refresh) {
+/** @param {RunningModule[]} modules @param {() => void} refresh */
+function scheduleTable(modules, refresh) {
   const rows = modules.flatMap(module => (module.schedules || []).map(schedule => ({ module, schedule })))
   if (!rows.length) return empty('No running module has a schedule.')
   return html`<table class="list flow">${columns('Schedule | Module | When | Last run | Next run | Action')}
     <tbody>${repeat(rows, (/** @type {typeof rows[0]} */ row) => row.schedule.name, (/** @type {typeof rows[0]} */ row) =>
-      scheduleRow(row.module, row.schedule, oldNodes, refresh))}</tbody></table>`
+      scheduleRow(row.module, row.schedule, refresh))}</tbody></table>`
 }
 
-/** @param {RunningModule} module @param {Schedule} schedule @param {string[]} oldNodes @param {() => void} refresh */
-function scheduleRow(module, schedule, oldNodes, refresh) {
+/** @param {RunningModule} module @param {Schedule} schedule @param {() => void} refresh */
+function scheduleRow(module, schedule, refresh) {
   const [node, ...replicas] = module.nodes
   return html`<tr>
     <td><span class="state ${schedule.fault ? 'failing' : schedule.ended ? 'ready' : ''}">${schedule.name}</span></td>
@@ -120,7 +112,7 @@ function scheduleRow(module, schedule, oldNodes, refresh) {
     <td><code>${schedule.cron}</code> ${schedule.zone}</td>
     <td data-name="last run">${lastRun(schedule)}</td>
     <td data-name="next run">${schedule.next ? dateAndTime(schedule.next) : 'never'}</td>
-    <td>${runSchedule(schedule.name, node, oldNodes.includes(node), refresh)}</td>
+    <td>${runSchedule(schedule.name, node, refresh)}</td>
   </tr>`
 }
 
@@ -139,10 +131,9 @@ function lastRun({ began, ended, fault }) {
   return html`${dateAndTime(began)} <small class="soft">done in ${ms < 10 ? 'under 10 ms' : span(ms)}</small>`
 }
 
-/** @param {string} name @param {string} node @param {boolean} isOldNode @param {() => void} refresh */
-function runSchedule(name, node, isOldNode, refresh) {
+/** @param {string} name @param {string} node @param {() => void} refresh */
+function runSchedule(name, node, refresh) {
   const sameCommand = `holon schedules run ${quoted(name)} --node ${quoted(node)}`
-  if (isOldNode) return html`<small class="soft">The node runs an older release. On its machine:</small> ${command(sameCommand)}`
   return act({
     label: 'Run now…', title: `Run ${name} now?`, about: 'Its next run stays as planned.',
     path: desk(node, '/schedules/run'), body: { name }, command: sameCommand,

@@ -90,9 +90,8 @@ export function openRequest(query, redraw) {
 async function loadTrace(traceID, node) {
   const status = await gateway(node)
   const reply = await get(desk(status.node, '/requests'), { trace_id: traceID })
-  const timeline = reply.timeline || { complete: false, steps: [], missing: [`node ${status.node} runs an older release`] }
   const publicAddress = (status.addresses.http || '').replace(/^(0\.0\.0\.0|\[::\])?:(?=\d+$)/, '127.0.0.1:')
-  return { ...reply, timeline, node: status.node, publicAddress }
+  return { ...reply, node: status.node, publicAddress }
 }
 
 /**
