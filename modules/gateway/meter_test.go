@@ -13,7 +13,7 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
-	"holon/transport/runtime/http/httpapi"
+	"holon/transport/runtime/http/routestats"
 )
 
 // The gateway checks an API key with the user module for the first request, and has it cached for the second.
@@ -27,7 +27,7 @@ func TestWaitForAnAPIKeyCountsAsACall(t *testing.T) {
 		for range 2 {
 			require.Equal(t, http.StatusOK, n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/orders", Token: string(key.Text)}).Status)
 		}
-		var good []httpapi.Sample
+		var good []routestats.Sample
 		for _, r := range n.API.Samples() {
 			if r.Route == "/orders" {
 				good = r.Good
@@ -37,6 +37,6 @@ func TestWaitForAnAPIKeyCountsAsACall(t *testing.T) {
 		first := good[0].Tree
 		require.Equal(t, []int{2, 2, 1}, []int{first.Count(), first.Depth(), good[1].Tree.Count()})
 		check := first.Calls[0]
-		require.Equal(t, []any{"user.check_api_key", contract.Gateway, "ok", false}, []any{check.Method, check.Caller, check.Code, check.Unseen})
+		require.Equal(t, []any{"user.check_api_key", "gateway", "ok", false}, []any{check.Method, check.Caller, check.Code, check.Unseen})
 	})
 }

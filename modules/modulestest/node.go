@@ -170,7 +170,7 @@ func (n *Node) Serve(module string) {
 }
 
 // Events returns the API with which a test can list, retry and replay event deliveries. It fails the test unless all modules share one
-// node. To ensure that, pass the option [Together] to [Each].
+// node. To ensure that, pass the option [Together] to [Each]. The result is a part of holon's workings, and may change in any release.
 func (n *Node) Events() *delivery.Admin {
 	n.t.Helper()
 	require.Len(n.t, n.holonNodes, 1, "Node.Events needs a mode that runs all modules on one node: pass modulestest.Together() to Each")

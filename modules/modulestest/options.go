@@ -98,8 +98,11 @@ func Settings[S any](module string, change func(S)) Option {
 	return func(c *config) { c.settingsChanges[module] = func(s any) { change(s.(S)) } }
 }
 
+// DeliverySettings are the settings of the section delivery. Their fields include Retry, Timeout, Keep and MaxBacklog.
+type DeliverySettings = model.Settings
+
 // Delivery changes the settings for the delivery of events, such as the delays between retries.
-func Delivery(change func(*model.Settings)) Option {
+func Delivery(change func(*DeliverySettings)) Option {
 	return func(c *config) { c.deliveryChanges = append(c.deliveryChanges, change) }
 }
 

@@ -19,7 +19,7 @@ type Instance struct {
 	Address string `json:"address,omitempty"`
 	// State is "starting", "ready", "failing" (its own health check fails), "draining" (still serving, but about to stop) or
 	// "stopping" for a module. A lease is "ready" or "overdue". An overdue lease has expired, but is kept because most heartbeats
-	// stopped at once (see State.Guard).
+	// stopped at once.
 	State  string `json:"state"`
 	Health Health `json:"health"`
 	// Dependencies lists the services that the instance calls.

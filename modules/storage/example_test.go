@@ -2,6 +2,7 @@ package storage_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,9 +14,8 @@ import (
 )
 
 func ExampleTransact() {
-	db, closeDB := openAuthors() // in a module, a constructor takes the *sql.DB
+	handle, closeDB := openAuthors() // in a module, a constructor takes the *sql.DB
 	defer closeDB()
-	handle := moduledb.SQL(db)
 	ctx := context.Background()
 
 	add := func(names ...string) error {
@@ -46,7 +46,7 @@ func ExampleAfterCommit() {
 
 	committed := make(chan string, 2) // the function must not block
 	for _, outcome := range []error{errors.New("roll back"), nil} {
-		_ = storage.Transact(context.Background(), moduledb.SQL(db), func(ctx context.Context) error {
+		_ = storage.Transact(context.Background(), db, func(ctx context.Context) error {
 			return errors.Join(storage.AfterCommit(ctx, func() { committed <- fmt.Sprint("outcome: ", outcome) }), outcome)
 		})
 	}
@@ -54,8 +54,8 @@ func ExampleAfterCommit() {
 	// Output: outcome: <nil>
 }
 
-// openAuthors opens a database in a temporary folder, as modules.Storage does in the data dir.
-func openAuthors() (db *moduledb.DB, closeDB func()) {
+// openAuthors opens a database in a temporary folder, as modules.Database does in the data dir.
+func openAuthors() (_ *sql.DB, closeDB func()) {
 	check := func(err error) {
 		if err != nil {
 			panic(err)
@@ -63,10 +63,10 @@ func openAuthors() (db *moduledb.DB, closeDB func()) {
 	}
 	dir, err := os.MkdirTemp("", "example")
 	check(err)
-	db, err = moduledb.New(moduledb.Params{Module: "author", Dir: dir, Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
+	db, err := moduledb.New(moduledb.Params{Module: "author", Dir: dir, Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
 		"00001_authors.sql": {Data: []byte("-- +goose Up\nCREATE TABLE authors (name text PRIMARY KEY);\n")},
 	}})
 	check(err)
 	check(db.Open(context.Background()))
-	return db, func() { check(errors.Join(db.Close(context.Background()), os.RemoveAll(dir))) }
+	return moduledb.SQL(db), func() { check(errors.Join(db.Close(context.Background()), os.RemoveAll(dir))) }
 }

@@ -21,7 +21,7 @@ type Link = dispatch.Link
 //
 // The function behaves the same wherever the module runs. It refuses the call if the caller is not allowed, if ctx has ended, or if a
 // transaction is open; the handler has then not run. Otherwise it records metrics, and a span if the caller's span is recorded. It
-// converts a panic to an Internal error, and removes the cause from every error with status.WithoutCause.
+// converts a panic to an Internal error, and removes the cause from every error.
 func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Context, Req) (Resp, error) {
 	return dispatch.Bind(l, m)
 }

@@ -22,15 +22,15 @@ func ExampleAdd() {
 	}
 	type greetOut struct{ Body Greeting }
 
-	// The constructor in Module.Surface returns this.
-	surface := httpapi.Surface{Module: "greeter", Routes: func(a *web.API) {
+	// A module passes this function to modules.Routes.
+	addRoutes := func(a *web.API) {
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/greetings/{name}", ID: "greet", Summary: "Greet", Access: web.Public},
 			func(_ context.Context, in *greetIn) (*greetOut, error) {
 				return &greetOut{Greeting{"Hello, " + in.Name}}, nil
 			})
-	}}
+	}
 
-	printGet(httpapi.Params{Surfaces: []httpapi.Surface{surface}}, "/greetings/Ada")
+	printGet(addRoutes, web.ErrorFormat{}, "/greetings/Ada")
 	// Output: 200 {"text":"Hello, Ada"}
 }
 
@@ -41,14 +41,16 @@ func ExampleErrorsAs() {
 	// A program puts this into gatewayfx.Options.Errors.
 	format := web.ErrorsAs(func(_ *http.Request, p *web.Problem) Failure { return Failure{p.Code} })
 
-	printGet(httpapi.Params{Errors: format}, "/nowhere")
+	printGet(nil, format, "/nowhere")
 	// Output: 404 {"error":"no_route"}
 }
 
 // printGet builds an API as the gateway does, and prints its response to a GET request.
-func printGet(p httpapi.Params, path string) {
-	p.Limits, p.Log, p.Metrics = httpapi.DefaultLimits(), slog.New(slog.DiscardHandler), prometheus.NewRegistry()
-	api, err := httpapi.New(p)
+func printGet(addRoutes func(*web.API), format web.ErrorFormat, path string) {
+	api, err := httpapi.New(httpapi.Params{
+		Surfaces: []httpapi.Surface{{Module: "greeter", Routes: addRoutes}}, Errors: format,
+		Limits: httpapi.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
+	})
 	if err != nil {
 		panic(err)
 	}

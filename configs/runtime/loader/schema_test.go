@@ -25,9 +25,9 @@ func TestInvalidSections(t *testing.T) {
 		{`configs: section "s": the name is taken`, []loader.Section{{Key: "s", Into: &one{}}, {Key: "s", Into: &one{}}}},
 		{`configs: section "My-Shop": a name is lower-case letters, digits, dashes and underscores`,
 			[]loader.Section{{Key: "My-Shop", Into: &one{}}}},
-		{`configs: section "s": Into is configs_test.one, want a pointer to a struct`,
+		{`configs: section "s": Into is loader_test.one, want a pointer to a struct`,
 			[]loader.Section{{Key: "s", Into: one{}}}},
-		{`configs: section "s": Into is *configs_test.one, want a pointer to a struct`,
+		{`configs: section "s": Into is *loader_test.one, want a pointer to a struct`,
 			[]loader.Section{{Key: "s", Into: (*one)(nil)}}},
 		{`configs: section "s": Into is <nil>, want a pointer to a struct`, []loader.Section{{Key: "s"}}},
 		{`configs: s.a: the field has no help tag`, []loader.Section{{Key: "s", Into: &struct {

@@ -95,7 +95,7 @@ func TestServiceUnitMatchesExitCodesAndTimeouts(t *testing.T) {
 // constants returns the matches of the pattern's group in a file below cmd/internal.
 func constants(t testing.TB, file, pattern string) []string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "cmd", "internal", file))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "cmd", "internal", file))
 	require.NoError(t, err)
 	var found []string
 	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(text), -1) {

@@ -89,7 +89,7 @@ func TestInvalidOptions(t *testing.T) {
 		gateway := gatewayfx.With(o)
 		err := kernel.Placement{All: kernel.OpenAll(gateway, userfx.Module()), Placed: []string{"gateway"},
 			Settings: map[string]any{"gateway": kernel.Open(gateway).Settings()}, Delivery: model.DefaultSettings(),
-		}.Wire(slog.New(slog.DiscardHandler), wiring.Invoke(func(*web.API) {}),
+		}.Wire(slog.New(slog.DiscardHandler), wiring.Invoke(func(*httpapi.API) {}),
 			wiring.ExportValues(modules.Node{Name: "test", Dir: t.TempDir()}),
 			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() }))
 		require.ErrorContains(t, err, says)

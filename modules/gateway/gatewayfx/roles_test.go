@@ -21,6 +21,7 @@ import (
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
 
@@ -58,7 +59,7 @@ func TestStartWarnsAboutRolesThatNobodyDeclares(t *testing.T) {
 		var log bytes.Buffer
 		placement := kernel.Placement{All: kernel.OpenAll(gateway, c.users, desk), Placed: []string{"gateway"},
 			Settings: map[string]any{"gateway": settings}, Delivery: model.DefaultSettings()}
-		require.NoError(t, placement.Wire(slog.New(slog.NewTextHandler(&log, nil)), wiring.Invoke(func(*web.API) {}),
+		require.NoError(t, placement.Wire(slog.New(slog.NewTextHandler(&log, nil)), wiring.Invoke(func(*httpapi.API) {}),
 			wiring.ExportValues(modules.Node{Name: "test", Dir: t.TempDir()}),
 			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() })), name)
 		require.Equal(t, c.want, regexp.MustCompile(`route=.* declared=".*?"`).FindAllString(log.String(), -1), name)

@@ -22,7 +22,7 @@ func (l *wiringLayout) refuseSharedValues() error {
 		}
 		for _, p := range slices.Concat(l.offers, l.surfaces) {
 			for _, k := range p.usage.LeftEmpty() {
-				if owner.RawProvides(k) {
+				if owner.RawProvides(k) && !wiring.InspectOptions(p.module.Implementation).RawProvides(k) {
 					errs = append(errs, fmt.Errorf("%s takes %v, which belongs to module %s and would stay empty: "+
 						"give it a constructor of its own, or call a method of the owner's contract", p.title, k, m.Name))
 				}

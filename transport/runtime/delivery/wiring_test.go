@@ -35,7 +35,7 @@ func TestOutboxThatIsWiredWrong(t *testing.T) {
 		},
 		"an event that is not plain": {
 			topics: []contract.AnyTopic{contract.Topic[hidden]{Name: "shop.sold", Schema: 1}},
-			want:   `shop.sold event.secret: unexported fields are not sent to other modules: export the field, or give events_test.hidden the methods MarshalText and UnmarshalText`,
+			want:   `shop.sold event.secret: unexported fields are not sent to other modules: export the field, or give delivery_test.hidden the methods MarshalText and UnmarshalText`,
 		},
 		"a topic twice": {
 			topics: []contract.AnyTopic{sold, sold}, want: `module "shop" has topic "shop.sold" twice`,
@@ -100,7 +100,7 @@ func TestConsumerThatIsWiredWrong(t *testing.T) {
 		},
 		"a topic that is not handled": {
 			declared: declared, subscriptions: []delivery.Subscription{delivery.Subscribe(ledger, onSold)},
-			want: `subscriber "till.ledger" listens to "shop.repaid" and has no handler for it (events.On)`,
+			want: `subscriber "till.ledger" listens to "shop.repaid" and has no handler for it (modules.On)`,
 		},
 		"a topic in another schema": {
 			declared: declared, subscriptions: []delivery.Subscription{delivery.Subscribe(ledger, onSold, delivery.On(older, ignore))},
@@ -109,11 +109,11 @@ func TestConsumerThatIsWiredWrong(t *testing.T) {
 		"forgets and does not say so": {
 			declared:      declared,
 			subscriptions: []delivery.Subscription{delivery.Subscribe(ledger, onSold, onRepaid, delivery.Forget(func(context.Context, []string) error { return nil }))},
-			want:          `subscriber "till.ledger" has events.Forget and does not declare it (Forgets)`,
+			want:          `subscriber "till.ledger" has modules.Forget and does not declare it (Forgets)`,
 		},
 		"says that it forgets": {
 			declared: []contract.Subscriber{forgets}, subscriptions: []delivery.Subscription{good},
-			want: `subscriber "till.ledger" declares that it forgets and has no handler for that (events.Forget)`,
+			want: `subscriber "till.ledger" declares that it forgets and has no handler for that (modules.Forget)`,
 		},
 		"a topic too many": {
 			declared: declared, subscriptions: []delivery.Subscription{delivery.Subscribe(ledger, onSold, onRepaid, delivery.On(posted, ignore))},

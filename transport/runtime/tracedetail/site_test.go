@@ -29,6 +29,6 @@ func TestPanicSite(t *testing.T) {
 	}
 	own := []string{"example.com/shop/notefx.(*service).Add", "/home/ada/src/shop/notefx/module.go:42"}
 	require.Equal(t, "src/shop/notefx/module.go:42", PanicSite(stackOf(append(foreign, own...)...)))
-	require.Empty(t, PanicSite(stackOf(append([]string{"holon/transport/rpc.(*boundCall[...]).invoke", "call.go:6"}, own...)...)), "that is the caller's code")
+	require.Empty(t, PanicSite(stackOf(append([]string{"holon/transport/runtime/calls/dispatch.(*boundCall[...]).invoke", "call.go:6"}, own...)...)), "that is the caller's code")
 	require.Empty(t, PanicSite("an error without a stack"))
 }

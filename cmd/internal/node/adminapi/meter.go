@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/node/meter"
 	"holon/cmd/internal/program"
 	"holon/modules/runtime/kernel"
-	"holon/transport/runtime/http/httpapi"
+	"holon/transport/runtime/http/routestats"
 	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -41,9 +41,11 @@ func (h *GatewayHandler) serveRequestSamples(w http.ResponseWriter, r *http.Requ
 
 // encodeSamples encodes the sampled requests as JSON, and tries to stay within maxBytes. Each route gets an equal share of the bytes,
 // and its older samples are dropped to fit. Small routes are encoded first, so that their unused bytes go to larger routes.
-func encodeSamples(routes []httpapi.RouteSamples, maxBytes int) []byte {
-	size := func(r httpapi.RouteSamples) int { return (len(r.Good) + len(r.Failed)) * (1 + r.Largest.Tree.Count()) }
-	slices.SortFunc(routes, func(a, b httpapi.RouteSamples) int { return cmp.Compare(size(a), size(b)) })
+func encodeSamples(routes []routestats.RouteSamples, maxBytes int) []byte {
+	size := func(r routestats.RouteSamples) int {
+		return (len(r.Good) + len(r.Failed)) * (1 + r.Largest.Tree.Count())
+	}
+	slices.SortFunc(routes, func(a, b routestats.RouteSamples) int { return cmp.Compare(size(a), size(b)) })
 	encoded := make([][]byte, len(routes))
 	for i, r := range routes {
 		for {
@@ -80,7 +82,7 @@ func (h *routeCallReportHandler) serveReport(r *http.Request) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), admin.PeerTimeout)
 	defer cancel()
-	samples, errs := queryNodes(gateways, func(node cluster.Node) ([]httpapi.RouteSamples, error) { return h.fetchSamples(ctx, node.Name) })
+	samples, errs := queryNodes(gateways, func(node cluster.Node) ([]routestats.RouteSamples, error) { return h.fetchSamples(ctx, node.Name) })
 	measured := slices.Concat(samples...)
 	nodes, err := addCalledModulesToProgram(h.program, measured).AssignModulesToNodes(apart)
 	if err != nil {
@@ -117,7 +119,7 @@ func parseCallReportQuery(q url.Values) (moduleGroups []string, rtt time.Duratio
 
 // addCalledModulesToProgram returns a copy of the program that also has every module that the sampled requests called. Nodes of another
 // release may run modules that this program lacks, and the latency forecast must include them.
-func addCalledModulesToProgram(p program.Program, samples []httpapi.RouteSamples) program.Program {
+func addCalledModulesToProgram(p program.Program, samples []routestats.RouteSamples) program.Program {
 	for _, name := range meter.CalledModules(samples) {
 		if !p.HasModule(name) {
 			p.Modules = append(slices.Clip(p.Modules), kernel.Module{Name: name})
@@ -128,7 +130,7 @@ func addCalledModulesToProgram(p program.Program, samples []httpapi.RouteSamples
 
 // fetchSamples gets the sampled requests of the gateway on the named node. Its error messages appear in the report that the operator
 // sees.
-func (h *routeCallReportHandler) fetchSamples(ctx context.Context, node string) (samples []httpapi.RouteSamples, err error) {
+func (h *routeCallReportHandler) fetchSamples(ctx context.Context, node string) (samples []routestats.RouteSamples, err error) {
 	reply, err := h.forward.send(ctx, node, admin.ForwardedRequest{Method: http.MethodGet, Path: samplesPath}, false)
 	switch {
 	case err != nil:

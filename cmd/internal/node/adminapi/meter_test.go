@@ -14,7 +14,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/callctx"
-	"holon/transport/runtime/http/httpapi"
+	"holon/transport/runtime/http/routestats"
 )
 
 // branch returns a local call whose start and end are given in milliseconds.
@@ -37,12 +37,12 @@ func unavailable(b callctx.Branch) callctx.Branch {
 }
 
 // sample returns a request of 100 ms that calls a.run, which makes the given calls.
-func sample(inside ...callctx.Branch) httpapi.Sample {
-	return httpapi.Sample{Status: 200, Took: 100 * time.Millisecond, Tree: callctx.Tree{Calls: []callctx.Branch{branch("gateway", "a.run", 0, 99, inside...)}}}
+func sample(inside ...callctx.Branch) routestats.Sample {
+	return routestats.Sample{Status: 200, Took: 100 * time.Millisecond, Tree: callctx.Tree{Calls: []callctx.Branch{branch("gateway", "a.run", 0, 99, inside...)}}}
 }
 
-func routeSamples(path string, good ...httpapi.Sample) httpapi.RouteSamples {
-	return httpapi.RouteSamples{Method: "GET", Route: path, Good: good, Largest: good[0]}
+func routeSamples(path string, good ...routestats.Sample) routestats.RouteSamples {
+	return routestats.RouteSamples{Method: "GET", Route: path, Good: good, Largest: good[0]}
 }
 
 func TestMeterForecast(t *testing.T) {
@@ -52,7 +52,7 @@ func TestMeterForecast(t *testing.T) {
 	first, last := branch("a", "c.get", 0, 3), branch("a", "c.get", 3, 6)
 	first.Served, last.Served, last.Again = time.Millisecond, time.Millisecond, 8
 	for name, c := range map[string]struct {
-		request     httpapi.Sample
+		request     routestats.Sample
 		remoteCalls time.Duration
 		baseTime    time.Duration
 	}{
@@ -67,7 +67,7 @@ func TestMeterForecast(t *testing.T) {
 		"beyond the tree's limit": {sample(counted), 7, 100},
 		"long loop, now local":    {sample(first, last), 0, 80},
 	} {
-		m := meter.AnalyzeRouteCalls([]httpapi.RouteSamples{routeSamples("/", c.request)}, meter.AssumedModuleLayout{Nodes: [][]string{{"a", "c", "gateway"}, {"b"}}, RTT: 10 * time.Millisecond}, false)
+		m := meter.AnalyzeRouteCalls([]routestats.RouteSamples{routeSamples("/", c.request)}, meter.AssumedModuleLayout{Nodes: [][]string{{"a", "c", "gateway"}, {"b"}}, RTT: 10 * time.Millisecond}, false)
 		require.Equal(t, c.baseTime*time.Millisecond+c.remoteCalls*(m.RTT+m.RemoteCallOverhead), m.Routes[0].Forecast, name)
 		require.Equal(t, name == "not reported", len(m.Routes[0].UnreportedModules) > 0, name)
 	}
@@ -79,10 +79,10 @@ func TestMeterNeeds(t *testing.T) {
 	r := routeSamples("/",
 		sample(append(retried, unavailable(branch("a", "tips.get", 4, 5)))...),
 		sample(branch("a", "b.get", 0, 1), branch("a", "rare.get", 2, 3), branch("a", "tips.get", 4, 7, branch("tips", "stock.get", 1, 2))))
-	r.Failed = []httpapi.Sample{sample(unavailable(branch("a", "b.get", 0, 1)), branch("a", "alarm.ring", 2, 3))}
+	r.Failed = []routestats.Sample{sample(unavailable(branch("a", "b.get", 0, 1)), branch("a", "alarm.ring", 2, 3))}
 	r.Failed[0].Status = 503
 	got := make(map[string]string)
-	for _, n := range meter.AnalyzeRouteCalls([]httpapi.RouteSamples{r}, meter.AssumedModuleLayout{}, false).Routes[0].Needs {
+	for _, n := range meter.AnalyzeRouteCalls([]routestats.RouteSamples{r}, meter.AssumedModuleLayout{}, false).Routes[0].Needs {
 		got[n.Module] = n.When + " by " + n.Calls[0].Caller
 	}
 	require.Equal(t, map[string]string{
@@ -91,16 +91,16 @@ func TestMeterNeeds(t *testing.T) {
 
 	cached := routeSamples("/", sample(branch("a", "b.get", 0, 1)), sample(unavailable(branch("a", "b.get", 0, 1))))
 	need := func() string {
-		return meter.AnalyzeRouteCalls([]httpapi.RouteSamples{cached}, meter.AssumedModuleLayout{}, false).Routes[0].Needs[1].When
+		return meter.AnalyzeRouteCalls([]routestats.RouteSamples{cached}, meter.AssumedModuleLayout{}, false).Routes[0].Needs[1].When
 	}
-	cached.Failed = []httpapi.Sample{sample(unavailable(branch("a", "b.get", 0, 1)), unavailable(branch("a", "c.get", 2, 3)))}
+	cached.Failed = []routestats.Sample{sample(unavailable(branch("a", "b.get", 0, 1)), unavailable(branch("a", "c.get", 2, 3)))}
 	cached.Failed[0].Status = 503
 	require.Equal(t, admin.NeedOptional, need(), "the request may have failed for want of c")
 	cached.Failed = r.Failed
 	require.Equal(t, admin.NeedAlways, need(), "one request did without b, but another could not")
 
 	r.Good, r.Largest = nil, r.Failed[0]
-	failing := meter.AnalyzeRouteCalls([]httpapi.RouteSamples{r}, meter.AssumedModuleLayout{}, false).Routes[0]
+	failing := meter.AnalyzeRouteCalls([]routestats.RouteSamples{r}, meter.AssumedModuleLayout{}, false).Routes[0]
 	require.True(t, failing.Failing)
 	require.Equal(t, admin.NeedAlways, failing.Needs[2].When)
 }
@@ -113,14 +113,14 @@ func TestMeterLoopsAndCycles(t *testing.T) {
 	}
 	loop := routeSamples("/loop", sample(row[:2]...))
 	loop.Largest = sample(row...)
-	routes := []httpapi.RouteSamples{loop, routeSamples("/four", sample(row[:4]...)), routeSamples("/self", sample(branch("a", "a.get", 0, 1)))}
+	routes := []routestats.RouteSamples{loop, routeSamples("/four", sample(row[:4]...)), routeSamples("/self", sample(branch("a", "a.get", 0, 1)))}
 	m := meter.AnalyzeRouteCalls(routes, meter.AssumedModuleLayout{}, false)
 	require.Len(t, m.Loops, 1, "b calls c.get once in each of its calls")
 	require.Equal(t, "in GET /loop, a calls b.get up to 5 times in a row", m.Loops[0].Text)
 	require.Equal(t, admin.CallsPerRequest{Median: 5, Max: 11}, m.Routes[1].Calls)
 	require.Empty(t, m.Cycles)
 
-	back := httpapi.Sample{Status: 200, Tree: callctx.Tree{Calls: []callctx.Branch{branch("gateway", "c.run", 0, 3, branch("c", "a.get", 1, 2))}}}
+	back := routestats.Sample{Status: 200, Tree: callctx.Tree{Calls: []callctx.Branch{branch("gateway", "c.run", 0, 3, branch("c", "a.get", 1, 2))}}}
 	m = meter.AnalyzeRouteCalls(append(routes, routeSamples("/back", back)), meter.AssumedModuleLayout{}, false)
 	require.Len(t, m.Cycles, 1)
 	require.Equal(t, "a → b → c → a: a calls b.get in GET /four, and b calls c.get in GET /four, and c calls a.get in GET /back", m.Cycles[0].Text)
@@ -137,7 +137,7 @@ func TestMeterDoesNotCountOtherRepeatsAsLoops(t *testing.T) {
 		own = append(own, branch("a", "a.item", i, i+1))
 		through = append(through, branch("a", "a.item", i, i+1, branch("a", "b.get", 0, 1)))
 	}
-	m := meter.AnalyzeRouteCalls([]httpapi.RouteSamples{
+	m := meter.AnalyzeRouteCalls([]routestats.RouteSamples{
 		routeSamples("/retries", sample(retries...)), routeSamples("/own", sample(own...)), routeSamples("/through", sample(through...)),
 	}, meter.AssumedModuleLayout{}, false)
 	require.Len(t, m.Loops, 1)
@@ -149,8 +149,8 @@ func TestMeterDropsOlderSamples(t *testing.T) {
 	large := sample(slices.Repeat([]callctx.Branch{branch("a", "b.get", 0, 1)}, 100)...)
 	latest := large
 	latest.Status = 201
-	routes := []httpapi.RouteSamples{
-		routeSamples("/large", append(slices.Repeat([]httpapi.Sample{large}, 15), latest)...), routeSamples("/small", slices.Repeat([]httpapi.Sample{sample()}, 16)...),
+	routes := []routestats.RouteSamples{
+		routeSamples("/large", append(slices.Repeat([]routestats.Sample{large}, 15), latest)...), routeSamples("/small", slices.Repeat([]routestats.Sample{sample()}, 16)...),
 	}
 	body := encodeSamples(routes, 80_000)
 	require.Less(t, len(body), 80_000)
@@ -163,7 +163,7 @@ func TestMeterDropsOlderSamples(t *testing.T) {
 func TestMeterPlacesModulesOfOtherReleases(t *testing.T) {
 	t.Parallel()
 	p := program.Program{Modules: []kernel.Module{{Name: "gateway"}, {Name: "a"}}}
-	nodes, err := addCalledModulesToProgram(p, []httpapi.RouteSamples{routeSamples("/", sample(branch("a", "newer.get", 0, 1)))}).AssignModulesToNodes(nil)
+	nodes, err := addCalledModulesToProgram(p, []routestats.RouteSamples{routeSamples("/", sample(branch("a", "newer.get", 0, 1)))}).AssignModulesToNodes(nil)
 	require.NoError(t, err)
 	require.Equal(t, [][]string{{"gateway"}, {"a"}, {"newer"}}, nodes)
 }

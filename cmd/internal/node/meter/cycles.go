@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"holon/cmd/internal/admin"
-	"holon/transport/runtime/http/httpapi"
+	"holon/transport/runtime/http/routestats"
 )
 
 // callGraph has the calls between modules, indexed by the calling module and then the called module.
@@ -21,7 +21,7 @@ type callGraphEdge struct {
 	routes []string
 }
 
-func (g callGraph) addRoute(route string, samples []httpapi.Sample) {
+func (g callGraph) addRoute(route string, samples []routestats.Sample) {
 	for _, b := range allCalls(samples...) {
 		from, to := b.Caller, b.Module()
 		if g[from] == nil {

@@ -7,13 +7,13 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/transport/runtime/calls/callctx"
-	"holon/transport/runtime/http/httpapi"
+	"holon/transport/runtime/http/routestats"
 )
 
 // findDependencies lists the modules that a route calls, and whether the route needs each always, sometimes or only optionally. A call
 // is optional if a sampled request succeeded although the called module was unavailable. But a call is never optional if it caused one
 // of the failed requests.
-func findDependencies(samples, failed []httpapi.Sample) []admin.RouteDependency {
+func findDependencies(samples, failed []routestats.Sample) []admin.RouteDependency {
 	optional := toleratedFailedCalls(samples)
 	for _, s := range failed {
 		for _, edge := range callsCausingFailure(s) {
@@ -47,7 +47,7 @@ func findDependencies(samples, failed []httpapi.Sample) []admin.RouteDependency 
 // callsCausingFailure returns the calls that caused a request's server error: the call to an unavailable method, and the calls that passed
 // its error up. It returns nil if the request had no server error. It also returns nil if several methods were unavailable, because
 // the cause is then ambiguous.
-func callsCausingFailure(s httpapi.Sample) (chain []admin.MeterEdge) {
+func callsCausingFailure(s routestats.Sample) (chain []admin.MeterEdge) {
 	isUnavailable := func(b callctx.Branch) bool { return b.Unavailable }
 	innermost := make(map[admin.MeterEdge]bool)
 	for _, b := range allCalls(s) {
@@ -66,7 +66,7 @@ func callsCausingFailure(s httpapi.Sample) (chain []admin.MeterEdge) {
 
 // toleratedFailedCalls returns the set of calls that a request survived, although the called module was unavailable. A call that
 // succeeded on a retry does not count.
-func toleratedFailedCalls(samples []httpapi.Sample) map[admin.MeterEdge]bool {
+func toleratedFailedCalls(samples []routestats.Sample) map[admin.MeterEdge]bool {
 	out := make(map[admin.MeterEdge]bool)
 	for _, s := range samples {
 		failed := make(map[admin.MeterEdge]bool) // whether the last attempt failed

@@ -8,7 +8,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/transport/runtime/calls/callctx"
-	"holon/transport/runtime/http/httpapi"
+	"holon/transport/runtime/http/routestats"
 )
 
 // minLoopCalls is how often a handler must call one method for that to count as a loop.
@@ -16,7 +16,7 @@ const minLoopCalls = 5
 
 // findRepeatedCalls finds methods that a module calls repeatedly in a route's sampled requests. It returns the longest such loop for each
 // caller and method.
-func findRepeatedCalls(route string, samples []httpapi.Sample) (out []admin.RepeatedCall) {
+func findRepeatedCalls(route string, samples []routestats.Sample) (out []admin.RepeatedCall) {
 	longest := make(map[admin.MeterEdge]admin.RepeatedCall)
 	var search func(callctx.Tree)
 	search = func(t callctx.Tree) {

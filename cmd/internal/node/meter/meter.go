@@ -14,12 +14,12 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/transport/runtime/calls/callctx"
-	"holon/transport/runtime/http/httpapi"
+	"holon/transport/runtime/http/routestats"
 )
 
 // AnalyzeRouteCalls summarizes the sampled requests of all gateways by route. It also forecasts each route's latency for an assumed assignment
 // of modules to nodes. If withTrees is true, each route includes the call tree of the request with the most calls.
-func AnalyzeRouteCalls(samples []httpapi.RouteSamples, p AssumedModuleLayout, withTrees bool) admin.RouteCallReport {
+func AnalyzeRouteCalls(samples []routestats.RouteSamples, p AssumedModuleLayout, withTrees bool) admin.RouteCallReport {
 	m := admin.RouteCallReport{Placement: p.Nodes, RTT: p.RTT, RemoteCallOverhead: remoteCallOverhead, Routes: []admin.RouteCallSummary{}, Loops: []admin.RepeatedCall{}}
 	calls := make(callGraph)
 	for _, r := range mergeByRoute(samples) {
@@ -36,7 +36,7 @@ func AnalyzeRouteCalls(samples []httpapi.RouteSamples, p AssumedModuleLayout, wi
 }
 
 // CalledModules returns the modules that are called in the samples, sorted by name.
-func CalledModules(samples []httpapi.RouteSamples) []string {
+func CalledModules(samples []routestats.RouteSamples) []string {
 	var calls []callctx.Branch
 	for _, r := range samples {
 		calls = append(calls, allCalls(allSamples(r)...)...)
@@ -44,13 +44,13 @@ func CalledModules(samples []httpapi.RouteSamples) []string {
 	return calleeModules(calls)
 }
 
-func allSamples(r httpapi.RouteSamples) []httpapi.Sample {
-	return slices.Concat(r.Good, r.Failed, []httpapi.Sample{r.Largest})
+func allSamples(r routestats.RouteSamples) []routestats.Sample {
+	return slices.Concat(r.Good, r.Failed, []routestats.Sample{r.Largest})
 }
 
 // mergeByRoute merges the samples that several gateways have of the same route. The result is sorted by path and method.
-func mergeByRoute(samples []httpapi.RouteSamples) (out []httpapi.RouteSamples) {
-	compareRoutes := func(a, b httpapi.RouteSamples) int {
+func mergeByRoute(samples []routestats.RouteSamples) (out []routestats.RouteSamples) {
+	compareRoutes := func(a, b routestats.RouteSamples) int {
 		return cmp.Or(strings.Compare(a.Route, b.Route), strings.Compare(a.Method, b.Method))
 	}
 	for _, r := range slices.SortedFunc(slices.Values(samples), compareRoutes) {
@@ -70,7 +70,7 @@ func mergeByRoute(samples []httpapi.RouteSamples) (out []httpapi.RouteSamples) {
 
 // summarizeRoute computes the call counts, latency and dependencies of one HTTP route. It uses the successful sampled requests, or the
 // failed requests if none succeeded.
-func summarizeRoute(r httpapi.RouteSamples, p AssumedModuleLayout) admin.RouteCallSummary {
+func summarizeRoute(r routestats.RouteSamples, p AssumedModuleLayout) admin.RouteCallSummary {
 	out := admin.RouteCallSummary{Route: r.Method + " " + r.Route, Module: r.Module, Requests: r.Requests, Failing: len(r.Good) == 0}
 	latest := r.Good
 	if out.Failing {
@@ -81,12 +81,12 @@ func summarizeRoute(r httpapi.RouteSamples, p AssumedModuleLayout) admin.RouteCa
 		for _, s := range all {
 			n.Max = max(n.Max, measure(s.Tree))
 		}
-		n.Median = median(latest, func(s httpapi.Sample) int { return measure(s.Tree) })
+		n.Median = median(latest, func(s routestats.Sample) int { return measure(s.Tree) })
 		return n
 	}
 	out.Calls, out.SequentialCalls = count(callctx.Tree.Count), count(callctx.Tree.Depth)
-	out.Took = median(latest, func(s httpapi.Sample) time.Duration { return s.Took })
-	out.Forecast = median(latest, func(s httpapi.Sample) time.Duration { return max(s.Took+p.forecastExtraLatency(s.Tree), 0) })
+	out.Took = median(latest, func(s routestats.Sample) time.Duration { return s.Took })
+	out.Forecast = median(latest, func(s routestats.Sample) time.Duration { return max(s.Took+p.forecastExtraLatency(s.Tree), 0) })
 
 	// Find the modules that did not report their nested calls. Ignore failed calls, because the called node may not have responded at
 	// all.
@@ -98,9 +98,9 @@ func summarizeRoute(r httpapi.RouteSamples, p AssumedModuleLayout) admin.RouteCa
 	return out
 }
 
-func succeeded(s httpapi.Sample) bool { return s.Status < http.StatusBadRequest }
+func succeeded(s routestats.Sample) bool { return s.Status < http.StatusBadRequest }
 
-func median[T cmp.Ordered](samples []httpapi.Sample, measure func(httpapi.Sample) T) (middle T) {
+func median[T cmp.Ordered](samples []routestats.Sample, measure func(routestats.Sample) T) (middle T) {
 	if len(samples) == 0 {
 		return middle
 	}
@@ -113,7 +113,7 @@ func median[T cmp.Ordered](samples []httpapi.Sample, measure func(httpapi.Sample
 }
 
 // allCalls returns the calls in the trees of the samples, at every depth. Each call is followed by those made inside it.
-func allCalls(samples ...httpapi.Sample) (calls []callctx.Branch) {
+func allCalls(samples ...routestats.Sample) (calls []callctx.Branch) {
 	for _, s := range samples {
 		calls = appendCalls(calls, s.Tree, nil)
 	}

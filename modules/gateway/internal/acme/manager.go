@@ -134,7 +134,7 @@ func (m *Manager) Start(ctx context.Context) error {
 		return nil
 	}
 	if err := upgrade.MoveCertificates(m.params.DataDir); err != nil {
-		return fmt.Errorf("move the certificates of an earlier release to %s: %w", m.store, err)
+		return fmt.Errorf("move the certificates of an earlier release to %s: %w; move or delete that file yourself", m.store, err)
 	}
 	if err := m.loadFromDisk(); err != nil {
 		return fmt.Errorf("read the certificates in %s: %w", m.store, err)

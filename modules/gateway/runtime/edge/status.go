@@ -6,7 +6,7 @@ import (
 
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/runtime/gatewaystatus"
-	"holon/transport/runtime/http/httpapi"
+	"holon/transport/runtime/http/routestats"
 )
 
 // Status returns the current state of the gateway.
@@ -59,7 +59,7 @@ func (r *Routes) Handled() (out []Handled) {
 	counts := r.api.Counts()
 	for _, c := range r.router.Table().Routes() {
 		elsewhere, toHandler := loads[c.Name]
-		ofRoute := slices.DeleteFunc(slices.Clone(counts), func(n httpapi.Count) bool { return n.ProxyRoute != c.Name })
+		ofRoute := slices.DeleteFunc(slices.Clone(counts), func(n routestats.Count) bool { return n.ProxyRoute != c.Name })
 		if !toHandler || len(ofRoute) == 0 {
 			continue
 		}

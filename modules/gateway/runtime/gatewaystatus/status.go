@@ -4,13 +4,13 @@ package gatewaystatus
 import (
 	"time"
 
-	"holon/transport/runtime/http/httpapi"
+	"holon/transport/runtime/http/routestats"
 )
 
 // Status is the state of a gateway, as operators see it.
 type Status struct {
 	// Traffic has the request statistics by route and method.
-	Traffic []httpapi.Traffic `json:"traffic"`
+	Traffic []routestats.Traffic `json:"traffic"`
 	// Routes lists the proxied routes, with the state of their instances.
 	Routes  []RouteState  `json:"routes"`
 	Crowds  []Crowd       `json:"crowds"`

@@ -78,11 +78,11 @@ func (u Usage) RawProvides(k Key) bool {
 	return slices.Contains(u.rawProvides, k.String())
 }
 
-// LeftEmpty returns the optional values and the value groups that the options take, and to which they add nothing themselves.
+// LeftEmpty returns the optional values and the value groups that the options take, and that none of their constructors fills.
 func (u Usage) LeftEmpty() []Key {
 	return slices.DeleteFunc(u.ExternalDependencies(), func(k Key) bool {
 		if k.Group != "" {
-			return slices.Contains(u.Provides, k) || u.RawProvides(k)
+			return slices.Contains(u.Provides, k)
 		}
 		return !slices.Contains(u.Optional, k)
 	})

@@ -10,7 +10,7 @@ import (
 )
 
 // State is this node's status report for one broker or webhook from which a module receives messages. Its fields must match those of
-// modules.InletState, to which it is converted. That type documents the fields.
+// kernel.InletState, to which it is converted. That type documents the fields.
 type State struct {
 	Name, Module, Kind, From          string
 	State                             string

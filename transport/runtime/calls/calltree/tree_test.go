@@ -15,7 +15,7 @@ import (
 
 	"holon/modules/modulestest"
 	"holon/transport/runtime/calls/callctx"
-	"holon/transport/runtime/http/httpapi"
+	"holon/transport/runtime/http/routestats"
 )
 
 // measure makes a request, and returns its tree and the response.
@@ -29,7 +29,7 @@ func measure(t *testing.T, n *modulestest.Node, path string) (callctx.Tree, *htt
 	return journal.End(), w
 }
 
-func samplesOf(t *testing.T, n *modulestest.Node, route string) httpapi.RouteSamples {
+func samplesOf(t *testing.T, n *modulestest.Node, route string) routestats.RouteSamples {
 	t.Helper()
 	for _, r := range n.API.Samples() {
 		if r.Route == route {
@@ -37,7 +37,7 @@ func samplesOf(t *testing.T, n *modulestest.Node, route string) httpapi.RouteSam
 		}
 	}
 	require.FailNow(t, "no samples", route)
-	return httpapi.RouteSamples{}
+	return routestats.RouteSamples{}
 }
 
 // TestTreeIsTheSameInEveryMode has one program in one process, encoded, and with each module on its own node.

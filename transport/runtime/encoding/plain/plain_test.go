@@ -69,11 +69,11 @@ func TestTypesThatCannotCrossAreRefused(t *testing.T) {
 			time.Time
 			From netip.Addr
 		}](), ".Time: the MarshalText of an embedded time.Time"},
-		{"struct that contains itself", reflect.TypeFor[chain](), "contract_test.chain contains itself"},
-		{"structs that contain each other", reflect.TypeFor[ping](), "contract_test.ping contains itself"},
-		{"slice of itself", reflect.TypeFor[struct{ L list }](), "contract_test.list contains itself"},
-		{"map of itself", reflect.TypeFor[struct{ T tree }](), "contract_test.tree contains itself"},
-		{"pointer to itself", reflect.TypeFor[struct{ P pointer }](), "contract_test.pointer contains itself"},
+		{"struct that contains itself", reflect.TypeFor[chain](), "plain_test.chain contains itself"},
+		{"structs that contain each other", reflect.TypeFor[ping](), "plain_test.ping contains itself"},
+		{"slice of itself", reflect.TypeFor[struct{ L list }](), "plain_test.list contains itself"},
+		{"map of itself", reflect.TypeFor[struct{ T tree }](), "plain_test.tree contains itself"},
+		{"pointer to itself", reflect.TypeFor[struct{ P pointer }](), "plain_test.pointer contains itself"},
 		{"deep inside", reflect.TypeFor[struct {
 			M map[string][]*struct{ F func() }
 		}](), ".M.F: func() is not a plain value"},

@@ -164,26 +164,14 @@ func (a *API) Routes() []RouteInfo {
 }
 
 // Traffic returns the statistics of each route and method that has had a request, sorted by route and method.
-func (a *API) Traffic() []Traffic { return a.stats.Traffic() }
+func (a *API) Traffic() []routestats.Traffic { return a.stats.Traffic() }
 
 // Counts returns the totals of each route that has completed a request. It is cheap enough to be called every second.
-func (a *API) Counts() []Count { return a.stats.Counts() }
+func (a *API) Counts() []routestats.Count { return a.stats.Counts() }
 
 // Samples returns recently sampled requests with their trees of calls, grouped and sorted by route and method. Requests are sampled
 // only if Params.Recorder is set.
-func (a *API) Samples() []RouteSamples { return a.stats.Samples() }
+func (a *API) Samples() []routestats.RouteSamples { return a.stats.Samples() }
 
 // unwrapAPI lets NewServer find the API in a handler that embeds it.
 func (a *API) unwrapAPI() *API { return a }
-
-// Traffic has the request rate, errors and latency of one route and method since the node started.
-type Traffic = routestats.Traffic
-
-// Count has the number of requests and errors of one route since the node started, and their total duration.
-type Count = routestats.Count
-
-// Sample is one measured request, with the tree of its calls.
-type Sample = routestats.Sample
-
-// RouteSamples holds the latest samples of one route and method.
-type RouteSamples = routestats.RouteSamples

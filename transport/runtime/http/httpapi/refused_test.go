@@ -56,21 +56,21 @@ func TestStartNamesWhatNothingFills(t *testing.T) {
 	type paging Paging
 	refusedRequest[untagged](t, "POST", "/x/{id}", `POST /x/{id}: no field gets the placeholder {id}: give a field of the input the tag path:"id"`)
 	refusedRequest[struct{}](t, "GET", "/x/:id", "a placeholder is written {id}, not :id")
-	refusedRequest[untagged](t, "GET", "/x", "GET /x: field ID of web_test.untagged: nothing fills the field, because a GET has no body")
+	refusedRequest[untagged](t, "GET", "/x", "GET /x: field ID of httpapi_test.untagged: nothing fills the field, because a GET has no body")
 	refusedRequest[[]string](t, "GET", "/x", "a GET has no body")
-	refusedRequest[tagged](t, "GET", "/x", "field ID of web_test.tagged: nothing fills the field: add the placeholder {id}")
+	refusedRequest[tagged](t, "GET", "/x", "field ID of httpapi_test.tagged: nothing fills the field: add the placeholder {id}")
 	refusedRequest[struct{ *TicketRef }](t, "POST", "/x/{id}", "embed the struct without *")
 	refusedRequest[struct {
 		Filter map[string]string `json:"-" query:"filter"`
 	}](t, "POST", "/x", "use a string")
-	requireRefused(t, "POST /x: the route is Keyed, but no field gets the key: add a contract.Once to web_test.member", func(a *web.API) {
+	requireRefused(t, "POST /x: the route is Keyed, but no field gets the key: add a contract.Once to httpapi_test.member", func(a *web.API) {
 		web.Bind(a, web.Route{Method: "POST", Path: "/x", ID: "x", Keyed: true}, same[member])
 	})
 
 	refusedInput[struct{}](t, "/x/{id}", "no field gets the placeholder {id}")
 	refusedInput[struct{}](t, "/x/:id", "a placeholder is written {id}, not :id")
 	refusedInput[tagged](t, "/x", "add the placeholder {id}")
-	refusedInput[member](t, "/x", "field Text of web_test.member: the JSON body is the field Body of the input")
+	refusedInput[member](t, "/x", "field Text of httpapi_test.member: the JSON body is the field Body of the input")
 	refusedInput[struct{ *Paging }](t, "/x", "embed the struct without *")
 	refusedInput[struct{ paging }](t, "/x", "begin the type's name with a capital letter")
 	refusedInput[struct{ Nested Paging }](t, "/x", "embed a struct with parameters")
@@ -105,7 +105,7 @@ func TestStartNamesWhatNothingFills(t *testing.T) {
 	}](t, "the json option embed")
 
 	requireRefused(t, "whose type is not exported", func(a *web.API) { addDownload(a, "/x", struct{ paging }{}) })
-	requireRefused(t, "field Text of web_test.member: the JSON body is the field Body of the output", func(a *web.API) {
+	requireRefused(t, "field Text of httpapi_test.member: the JSON body is the field Body of the output", func(a *web.API) {
 		web.Add(a, public("GET", "/x"), func(context.Context, *struct{}) (*member, error) { return nil, nil })
 	})
 }
@@ -129,7 +129,7 @@ func TestTagThatCannotApplyStopsTheStart(t *testing.T) {
 	type onText struct {
 		Qty string `minimum:"1"`
 	}
-	refusedBody[onText](t, "field Qty of web_test.onText: the tag minimum cannot apply to string, only to numbers")
+	refusedBody[onText](t, "field Qty of httpapi_test.onText: the tag minimum cannot apply to string, only to numbers")
 	refusedBody[struct {
 		N int `maxLength:"5"`
 	}](t, "the tag maxLength cannot apply to int")

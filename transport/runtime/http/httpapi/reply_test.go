@@ -205,7 +205,7 @@ func TestBytesNeverBecomeAPageByAGuess(t *testing.T) {
 		web.Bind(a, public("GET", "/bound"), replyWith(page))
 	})
 	_, err := mountSurfaces(httpapi.Surface{Module: "books", Routes: func(a *web.API) { web.Bind(a, public("GET", "/pdf"), replyWith(pdf{})) }})
-	require.ErrorContains(t, err, "GET /pdf: web.Bind would send the download web_test.pdf as JSON: use web.Add")
+	require.ErrorContains(t, err, "GET /pdf: web.Bind would send the download httpapi_test.pdf as JSON: use web.Add")
 
 	server := httptest.NewServer(e) // a recorder would not guess as net/http does
 	defer server.Close()
