@@ -5,10 +5,9 @@ package applicationfx
 import (
 	"context"
 
+	"grants/modules/application"
 	"holon/transport/contract"
 	"holon/transport/rpc"
-
-	"grants/modules/application"
 )
 
 // everyMethodOfTheContract is what the implementation of module application must have.

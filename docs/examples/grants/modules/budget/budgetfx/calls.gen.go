@@ -5,9 +5,8 @@ package budgetfx
 import (
 	"context"
 
-	"holon/transport/rpc"
-
 	"grants/modules/budget"
+	"holon/transport/rpc"
 )
 
 // everyMethodOfTheContract is what the implementation of module budget must have.

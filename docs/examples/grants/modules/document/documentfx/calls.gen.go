@@ -5,9 +5,8 @@ package documentfx
 import (
 	"context"
 
-	"holon/transport/rpc"
-
 	"grants/modules/document"
+	"holon/transport/rpc"
 )
 
 // everyMethodOfTheContract is what the implementation of module document must have.
