@@ -79,8 +79,8 @@ func adding(options ...any) Option {
 
 // withOnDemand returns a copy of m in which v replaces any earlier value of its type.
 func withOnDemand(m kernel.Module, v kernel.OnDemand) kernel.Module {
-	others := slices.DeleteFunc(slices.Clone(m.OnDemand), func(earlier kernel.OnDemand) bool { return earlier.Key == v.Key })
-	m.OnDemand = append(others, v)
+	m.OnDemand = slices.DeleteFunc(slices.Clone(m.OnDemand), func(earlier kernel.OnDemand) bool { return earlier.Key == v.Key })
+	m.OnDemand = append(m.OnDemand, v)
 	return m
 }
 

@@ -14,7 +14,6 @@ import (
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/node/adminapi"
 	"holon/configs/runtime/redact"
-	"holon/modules/gateway/runtime/gatewaystatus"
 	"holon/transport/runtime/http/httpapi"
 )
 
@@ -46,7 +45,7 @@ func (p *nodeComponents) status(ctx context.Context) admin.NodeStatus {
 		out.Limits = ListLimits(p.publicPort.Limits(), p.settings)
 	}
 	if p.graph.Routes != nil {
-		s := gatewaystatus.Status(p.graph.Routes.Status())
+		s := p.graph.Routes.Status()
 		for i, c := range s.Certificates {
 			s.Certificates[i].Fault = redact.Secrets(c.Fault) // the text contains the certificate issuer's URL
 		}

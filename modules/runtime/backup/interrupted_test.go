@@ -43,7 +43,7 @@ func TestRestoreWithMissingStagedCopy(t *testing.T) {
 	_, err := backup.Restore(t.Context(), request)
 	require.ErrorContains(t, err, "the copy of module alpha is gone")
 	var unfinished *store.UnfinishedRestoreError
-	require.ErrorAs(t, newStore(t, "alpha", a.Dir()).DB.Open(t.Context()), &unfinished)
+	require.ErrorAs(t, newStore(t, "alpha", a.Dir()).Open(t.Context()), &unfinished)
 	require.NoError(t, os.Rename(replacedDir, staged))
 	r, err := backup.Restore(t.Context(), request)
 	require.NoError(t, err)

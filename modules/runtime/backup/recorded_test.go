@@ -51,7 +51,7 @@ func TestRestoreOfALostStore(t *testing.T) {
 			for _, module := range []string{"alpha", "beta"} {
 				require.NoError(t, os.Remove(filepath.Join(a.Dir(), module+".db")))
 				var lost *store.LostStoreError
-				require.ErrorAs(t, newStore(t, module, a.Dir()).DB.Open(t.Context()), &lost)
+				require.ErrorAs(t, newStore(t, module, a.Dir()).Open(t.Context()), &lost)
 			}
 			// The recorded store need not be the one in the backup.
 			require.NoError(t, moduledb.RecordStore(a.Dir(), "beta", "01900000-0000-7000-8000-000000000000"))
@@ -91,7 +91,7 @@ func TestRestoreOverAnotherStore(t *testing.T) {
 	a, _, p := storesWithBackup(t)
 	dir := t.TempDir()
 	other := newStore(t, "alpha", dir)
-	require.NoError(t, other.DB.Open(t.Context()))
+	require.NoError(t, other.Open(t.Context()))
 	require.NoError(t, other.insert(t.Context(), 1, "other"))
 	other.close(t)
 	request := backup.RestoreParams{From: p.To, DataDir: dir, Only: []string{"alpha"}, Replace: true}

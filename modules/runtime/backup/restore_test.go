@@ -196,7 +196,7 @@ func TestInterruptedRestoreIsFinished(t *testing.T) {
 			_, err := backup.Restore(t.Context(), request)
 			require.ErrorIs(t, err, crash)
 			for _, module := range []string{"alpha", "beta"} {
-				err := newStore(t, module, a.Dir()).DB.Open(t.Context())
+				err := newStore(t, module, a.Dir()).Open(t.Context())
 				var unfinished *store.UnfinishedRestoreError
 				require.ErrorAs(t, err, &unfinished)
 				require.Equal(t, p.To, unfinished.From)
@@ -266,7 +266,7 @@ func TestInterruptedRestoreOfOneModule(t *testing.T) {
 	require.ErrorAs(t, err, &unfinished)
 	require.Equal(t, []string{"alpha"}, unfinished.Modules)
 	openStore(t, "beta", a.Dir())
-	require.ErrorAs(t, newStore(t, "alpha", a.Dir()).DB.Open(t.Context()), &unfinished)
+	require.ErrorAs(t, newStore(t, "alpha", a.Dir()).Open(t.Context()), &unfinished)
 	require.NoError(t, os.Remove(filepath.Join(store.RestoreDir(a.Dir()), "alpha.db")))
 	request.BeforeStep(nil)
 	_, err = backup.Restore(t.Context(), request)

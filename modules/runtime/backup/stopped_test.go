@@ -31,7 +31,7 @@ func TestTakeStopped(t *testing.T) {
 	t.Parallel()
 	s, p := killedNode(t), params(t)
 	p.OnPublish(func(bool) {
-		require.ErrorAs(t, newStore(t, "beta", s.DataDir).DB.Open(t.Context()), new(*disk.LockedError))
+		require.ErrorAs(t, newStore(t, "beta", s.DataDir).Open(t.Context()), new(*disk.LockedError))
 	})
 	m, replacedDir, err := backup.TakeStopped(t.Context(), p, s)
 	require.NoError(t, err)
@@ -52,7 +52,7 @@ func TestTakeStoppedToMove(t *testing.T) {
 	require.NoError(t, os.Remove(filepath.Join(s.DataDir, store.RecordFileOf("alpha"))))
 	m, replacedDir, err := backup.TakeStopped(t.Context(), params(t), s)
 	require.NoError(t, err)
-	require.ErrorAs(t, newStore(t, "alpha", s.DataDir).DB.Open(t.Context()), new(*store.LostStoreError))
+	require.ErrorAs(t, newStore(t, "alpha", s.DataDir).Open(t.Context()), new(*store.LostStoreError))
 	_, differences := backup.FindMovedStore(s.DataDir, m.Stores[0].StoreID)
 	require.Equal(t, replacedDir, differences)
 	beta := openStore(t, "beta", s.DataDir)

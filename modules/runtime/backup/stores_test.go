@@ -45,7 +45,7 @@ func newStore(t testing.TB, module, dir string) testStore {
 func openStore(t testing.TB, module, dir string) testStore {
 	t.Helper()
 	s := newStore(t, module, dir)
-	require.NoError(t, s.DB.Open(t.Context()))
+	require.NoError(t, s.Open(t.Context()))
 	t.Cleanup(func() { s.close(t) })
 	return s
 }

@@ -155,7 +155,7 @@ func TestSession(t *testing.T) {
 	require.Regexp(t, "^503 .*the build failed.*program_not_running", get(addr), "the request waits for the first build")
 	out.await(`pattern mood.txt: no matching files.*the build failed; requests get 503`)
 	save(t, dir, "mood.txt", "glad")
-	out.await(`mood.txt changed.*\[run --accept=all --http-addr=` + addr + ` --lb-grace=0s --name=mine\]`)
+	out.await(`mood.txt changed.*\[run --accept=all --http-addr=` + addr + ` --lb-grace=0s --name=mine --strict=true\]`)
 	require.Equal(t, "200 one glad ", get(addr))
 
 	var load sync.WaitGroup

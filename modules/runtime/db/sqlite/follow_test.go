@@ -249,7 +249,7 @@ func TestLargeReadGivesWayToARestart(t *testing.T) {
 	err := sqlite.ReadChanges(ctx, followers, 0, func(c []sqlite.Changes) error {
 		each := func() error { return c[0].Each(func(uint32, []byte) error { return nil }) }
 		require.NoError(t, each(), "a store that is closed waits for nothing")
-		go func() { continued <- user.DB.ContinueFollowing(t.Context(), followers[1]) }()
+		go func() { continued <- user.ContinueFollowing(t.Context(), followers[1]) }()
 		for {
 			if err := each(); err != nil {
 				return err
