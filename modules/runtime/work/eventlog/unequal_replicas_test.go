@@ -197,7 +197,7 @@ func TestNewSubscriberGetsEventsOfAnOlderReplica(t *testing.T) {
 		wake.Notify(arrived)
 		return acceptAll(m)
 	})
-	holdLeaseWithoutEndMark(t, p, nil)
+	startLoneReplica(t, p, "old", nil)
 	newer.awaitHeartbeats(t, 2)
 	for round := 1; round <= 2; round++ { // the first check after a start comes early in any case
 		newer.fill(t, t.Context(), 1)
