@@ -225,7 +225,7 @@ outlets: {crm: {topics: order.created, webhook: {url: "https://example.com/open-
 	for _, command := range []string{export, name + " new deploy --force"} {
 		out, code = execInDir(t, root, nil, "sh", "-ec", command)
 		require.Zero(t, code, out)
-		require.Regexp(t, `user\.mail\.username .*enters the image`, out)
+		require.Regexp(t, `smtp\.username .*enters the image`, out)
 		require.NotContains(t, out, "open-sesame")
 	}
 	require.Contains(t, readTree(t, root)["copy"], "sort_key=open-sesame")

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -106,12 +107,17 @@ func blogProgram() cmd.Program {
 	}}
 }
 
+// blogViews registers the blog's metrics in the default registry, which it may do only once.
+var blogViews = sync.OnceValue(func() prometheus.Counter {
+	promauto.NewCounter(prometheus.CounterOpts{Name: "holon_build_info"})
+	return promauto.NewCounter(prometheus.CounterOpts{Name: "blog_views_total"})
+})
+
 func newBlogPages() http.Handler {
 	if os.Getenv("BLOG_OWN_PROVIDER") != "" {
 		otel.SetTracerProvider(sdk.NewTracerProvider(sdk.WithSampler(sdk.NeverSample())))
 	}
-	views := promauto.NewCounter(prometheus.CounterOpts{Name: "blog_views_total"})
-	promauto.NewCounter(prometheus.CounterOpts{Name: "holon_build_info"})
+	views := blogViews()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, span := earlyTracer.Start(r.Context(), "render")
 		defer span.End()
@@ -154,7 +160,7 @@ func TestGlobals(t *testing.T) {
 		node.RunCommand("restart", "pages")
 		require.Contains(t, view(t, node), traceID)
 		metrics := string((&apiClient{t: t, url: "http://" + node.Admin}).expect(200, "GET", "/metrics", "").body)
-		require.Contains(t, metrics, "\nblog_views_total 1\n", "it is the counter of the second run")
+		require.Contains(t, metrics, "\nblog_views_total 2\n", "it outlives a run of the module")
 		require.Contains(t, metrics, "\nholon_build_info{")
 		require.Equal(t, 1, strings.Count(metrics, "\ngo_goroutines "))
 		node.Stop()

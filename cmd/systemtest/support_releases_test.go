@@ -47,7 +47,7 @@ func buildRelease(t *testing.T, release string) string {
 	return file
 }
 
-// buildCommit builds a release, with the module reminder if the release has schedules.
+// buildCommit builds a release, with the module reminder if it is the latest.
 func buildCommit(release, commit string) (string, error) {
 	source, archive := filepath.Join(buildDir, commit), filepath.Join(buildDir, commit+".tar")
 	for _, args := range [][]string{
@@ -59,7 +59,7 @@ func buildCommit(release, commit string) (string, error) {
 		}
 	}
 	main := filepath.Join(source, "cmd", "holon")
-	if _, err := os.Stat(filepath.Join(source, "modules", "storage", "schedule")); err == nil {
+	if release == latestRelease {
 		if err := errors.Join(
 			os.CopyFS(filepath.Join(main, "reminder"), os.DirFS(filepath.Join("testdata", "reminder"))),
 			os.WriteFile(filepath.Join(main, "main.go"), []byte(mainWithReminder), 0o600),

@@ -1,17 +1,17 @@
 // Package reminder is a module with timers and a schedule, which holon's own modules lack. The tests of releases compile it with
-// earlier releases too, so it may use only what 0.2 exports.
+// the latest release too, so it may use only what both have.
 package reminder
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"net/http"
 	"testing/fstest"
 	"time"
 
 	"holon/modules"
-	"holon/modules/runtime/db/moduledb"
-	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -50,26 +50,17 @@ func WithCron(cron string) modules.Module {
 		modules.Schedules(func(n notes) []schedule.Schedule {
 			return []schedule.Schedule{{Name: Sweep, Cron: cron, Run: n.sweep}}
 		}),
-		func(db *moduledb.DB) notes {
-			return notes{moduledb.Bind(db, func(_ context.Context, tx sqlconn.DBTX) (sqlconn.DBTX, error) { return tx, nil })}
-		})
+		func(db *sql.DB) notes { return notes{db} })
 }
 
-type notes struct {
-	*moduledb.Queries[sqlconn.DBTX]
-}
+type notes struct{ db *sql.DB }
 
 func (n notes) due(ctx context.Context, r Reminder) error {
-	tx, err := n.Within(ctx)
-	if err == nil {
-		_, err = tx.ExecContext(ctx, "INSERT INTO notes VALUES ($1)", r.Text)
-	}
+	_, err := n.db.ExecContext(ctx, "INSERT INTO notes VALUES ($1)", r.Text)
 	return err
 }
 
-func (n notes) sweep(ctx context.Context) error {
-	return n.Write(ctx, func(ctx context.Context, _ sqlconn.DBTX) error { return n.due(ctx, Reminder{Text: Sweep}) })
-}
+func (n notes) sweep(ctx context.Context) error { return n.due(ctx, Reminder{Text: Sweep}) }
 
 func newHandler(n notes, outbox *events.Outbox) http.Handler {
 	mux := http.NewServeMux()
@@ -77,7 +68,7 @@ func newHandler(n notes, outbox *events.Outbox) http.Handler {
 		var set Reminder
 		err := json.NewDecoder(r.Body).Decode(&set)
 		if err == nil {
-			err = n.Write(r.Context(), func(ctx context.Context, _ sqlconn.DBTX) error { return outbox.PublishAt(ctx, set.At, IsDue.Fact(set)) })
+			err = storage.Transact(r.Context(), n.db, func(ctx context.Context) error { return outbox.PublishAt(ctx, set.At, IsDue.Fact(set)) })
 		}
 		if err != nil {
 			web.WriteProblem(w, r, err)
@@ -85,9 +76,7 @@ func newHandler(n notes, outbox *events.Outbox) http.Handler {
 	})
 	mux.HandleFunc("GET /", func(w http.ResponseWriter, r *http.Request) {
 		var texts []byte
-		err := n.Read(r.Context(), func(ctx context.Context, tx sqlconn.DBTX) error {
-			return tx.QueryRowContext(ctx, "SELECT string_agg(note, ' ') FROM notes").Scan(&texts)
-		})
+		err := n.db.QueryRowContext(r.Context(), "SELECT string_agg(note, ' ') FROM notes").Scan(&texts)
 		if err != nil {
 			web.WriteProblem(w, r, err)
 			return
