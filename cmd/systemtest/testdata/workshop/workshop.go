@@ -87,9 +87,7 @@ type client struct {
 	get   func(context.Context, string) (Progress, error)
 }
 
-func newClient(l rpc.Link) Service {
-	return client{rpc.Bind(l, begin), rpc.Bind(l, get)}
-}
+func newClient(l rpc.Link) Service { return client{rpc.Bind(l, begin), rpc.Bind(l, get)} }
 
 func (c client) Begin(ctx context.Context, r Request) (string, error) { return c.begin(ctx, r) }
 
