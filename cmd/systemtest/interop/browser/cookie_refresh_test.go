@@ -71,9 +71,9 @@ func TestConcurrentCookieRefreshes(t *testing.T) {
 			}
 
 			require.Equal(t, http.StatusOK, b.send("POST", "/sessions/refresh", "{}"), "a refresh with an empty object uses the cookie")
-			require.Len(t, callCDP(b, network.GetCookies, network.GetCookiesParams{}).Cookies, 2)
+			require.Len(t, b.sessionCookies(), 2)
 			require.Equal(t, http.StatusNoContent, evalJS[int](b, fmt.Sprintf("send('DELETE', '/users/%s')", account["id"])))
-			require.Empty(t, callCDP(b, network.GetCookies, network.GetCookiesParams{}).Cookies, "deleting the account clears the cookies")
+			require.Empty(t, b.sessionCookies(), "deleting the account clears the cookies")
 		})
 	}
 }
@@ -82,6 +82,13 @@ func TestConcurrentCookieRefreshes(t *testing.T) {
 func (b *tab) send(method, path, body string) int {
 	b.t.Helper()
 	return evalJS[int](b, fmt.Sprintf("send(%q, %q, %q)", method, path, body))
+}
+
+// sessionCookies returns the page's cookies, except the device's, which outlasts sessions and accounts.
+func (b *tab) sessionCookies() []*network.Cookie {
+	b.t.Helper()
+	cookies := callCDP(b, network.GetCookies, network.GetCookiesParams{}).Cookies
+	return slices.DeleteFunc(cookies, func(c *network.Cookie) bool { return c.Name == "holon_device" })
 }
 
 // startSlowProxy starts an HTTP/1.1 proxy in front of the gateway, and returns the proxy's URL. The proxy delays each request and each
