@@ -11,8 +11,8 @@
 // An application that has its own main function and HTTP server starts a [Node] with [Program.Start] instead, and calls the modules
 // through [ClientOf]: see docs/adopt.md.
 //
-// A module's constructors run again when the module restarts, so the default Prometheus registry replaces an equal collector instead of
-// panicking. If two modules create the same metric with promauto, only the later metric is exported.
+// A module's constructors run again when the module restarts. So a constructor takes a prometheus.Registerer for its metrics, and only
+// package variables use Prometheus's default registry.
 //
 // The modules that come with holon are optional. A command that needs a missing module says so. docs/modules.md shows how to write a
 // module.

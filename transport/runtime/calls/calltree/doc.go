@@ -32,8 +32,8 @@
 //     response header, which the gateway removes.
 //
 // A report includes the handler's duration, so the caller can compute the network's share without comparing clocks. A call is marked
-// Unseen if its node sends no report, as older releases do. The same applies if the report is invalid, is larger than 64 KiB, or has
-// more than 1 KiB of text for one call.
+// Unseen if its node sends no report. The same applies if the report is invalid, is larger than 64 KiB, or has more than 1 KiB of text
+// for one call.
 //
 // # Parallel calls
 //
