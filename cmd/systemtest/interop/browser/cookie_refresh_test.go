@@ -71,9 +71,9 @@ func TestConcurrentCookieRefreshes(t *testing.T) {
 			}
 
 			require.Equal(t, http.StatusOK, b.send("POST", "/sessions/refresh", "{}"), "a refresh with an empty object uses the cookie")
-			require.Len(t, b.sessionCookies(), 2)
+			require.ElementsMatch(t, []string{"session", "session_refresh", "holon_device"}, b.cookieNames())
 			require.Equal(t, http.StatusNoContent, evalJS[int](b, fmt.Sprintf("send('DELETE', '/users/%s')", account["id"])))
-			require.Empty(t, b.sessionCookies(), "deleting the account clears the cookies")
+			require.Equal(t, []string{"holon_device"}, b.cookieNames(), "deleting the account clears the session's cookies")
 		})
 	}
 }
@@ -84,11 +84,13 @@ func (b *tab) send(method, path, body string) int {
 	return evalJS[int](b, fmt.Sprintf("send(%q, %q, %q)", method, path, body))
 }
 
-// sessionCookies returns the page's cookies, except the device's, which outlasts sessions and accounts.
-func (b *tab) sessionCookies() []*network.Cookie {
+// cookieNames returns the names of the page's cookies.
+func (b *tab) cookieNames() (names []string) {
 	b.t.Helper()
-	cookies := callCDP(b, network.GetCookies, network.GetCookiesParams{}).Cookies
-	return slices.DeleteFunc(cookies, func(c *network.Cookie) bool { return c.Name == "holon_device" })
+	for _, cookie := range callCDP(b, network.GetCookies, network.GetCookiesParams{}).Cookies {
+		names = append(names, cookie.Name)
+	}
+	return names
 }
 
 // startSlowProxy starts an HTTP/1.1 proxy in front of the gateway, and returns the proxy's URL. The proxy delays each request and each
