@@ -34,20 +34,24 @@ var valueCases = func() map[string]valueCase {
 	}
 	return map[string]valueCase{
 		"large integer":   {`SELECT 1 FROM things WHERE amount = $1`, int64(math.MaxInt32) + 1, 0, status.Invalid},
-		"small integer":   {`UPDATE things SET amount = $1`, math.MinInt64, 0, status.Invalid},
+		"small integer":   {`UPDATE things SET amount = $1`, math.MinInt64, status.Invalid, status.Invalid},
 		"integer as text": {`SELECT 1 FROM things WHERE amount = $1`, "3000000000", 0, status.Invalid},
 		"unsigned":        {`SELECT 1 FROM things WHERE id = $1`, uint64(math.MaxUint64), status.Invalid, status.Invalid},
 		"no UUID":         {`SELECT 1 FROM things WHERE token = $1`, "abc", 0, status.Invalid},
 		"no date":         {`SELECT 1 FROM things WHERE at = $1`, "2026-02-30", 0, status.Invalid},
 		"late time":       {`UPDATE things SET at = $1`, time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC), status.Invalid, 0},
-		"long text":       {`UPDATE things SET code = $1`, "abcd", 0, status.Invalid},
+		"long text":       {`UPDATE things SET code = $1`, "abcd", status.Invalid, status.Invalid},
+		"joined text":     {`UPDATE things SET code = name || $1`, "s", status.Invalid, status.Invalid},
+		"no number":       {`UPDATE things SET price = price + $1`, "1,5", status.Invalid, status.Invalid},
+		"NUL":             {`UPDATE things SET name = $1`, "a\x00", status.Invalid, status.Invalid},
 		"long key":        {`UPDATE things SET name = $1`, incompressible.String(), 0, status.Invalid},
-		"large decimal":   {`UPDATE things SET price = $1`, "1000", 0, status.Invalid},
+		"large decimal":   {`UPDATE things SET price = $1`, "1000", status.Invalid, status.Invalid},
 		"negative offset": {`SELECT 1 FROM things LIMIT 1 OFFSET $1`, -1, 0, status.Invalid},
-		"open escape":     {`SELECT 1 FROM things WHERE lower(name) LIKE $1`, `p\`, 0, status.Invalid},
+		"open escape":     {`SELECT 1 FROM things WHERE lower(name) LIKE $1`, `p\`, status.Invalid, status.Invalid},
 
 		"fault in arithmetic": {`SELECT amount * $1 FROM things`, math.MaxInt32, 0, status.Internal},
-		"fault in a cast":     {`SELECT CAST(name AS integer) FROM things WHERE id = $1`, 1, 0, status.Internal},
+		"division by zero":    {`SELECT amount / $1 FROM things`, 0, status.Internal, status.Internal},
+		"fault in a cast":     {`SELECT CAST(name AS integer) FROM things WHERE id = $1`, 1, status.Internal, status.Internal},
 		"fault in the type":   {`SELECT 1 FROM things WHERE id = $1`, struct{}{}, status.Internal, status.Internal},
 	}
 }()

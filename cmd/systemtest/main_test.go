@@ -21,6 +21,7 @@ import (
 	"holon/cmd/systemtest/testdata/library"
 	"holon/cmd/systemtest/testdata/loans"
 	"holon/cmd/systemtest/testdata/shapes"
+	"holon/cmd/systemtest/testdata/sqlprogram"
 	"holon/cmd/systemtest/testdata/workshop"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/runtime/kernel"
@@ -84,6 +85,7 @@ func TestMain(m *testing.M) {
 		"holon-with-brokers": runAs(program.Program{Name: "holon", Modules: kernel.OpenAll(standardModules()...), Brokers: brokers()}), "holon-of-secrets": runAs(programWithSecret()),
 		"holon-with-jobs":   func() { os.Exit(jobprogram.OneModule().Main()) },
 		"holon-with-worker": func() { os.Exit(jobprogram.TwoModules(testedProgram.Version).Main()) },
+		"holon-sql":         func() { os.Exit(sqlprogram.Main(testedProgram.Version)) },
 		"holon-loans":       func() { os.Exit(loans.Main(testedProgram.Version)) },
 		"awkward":           func() { runAs(awkwardProgram())() },
 		"holon-stepping":    runStepping,

@@ -73,20 +73,6 @@ func TestReplyOffItsSchemaFailsTheTest(t *testing.T) {
 	})
 }
 
-func TestLikeThatIgnoresCaseFailsTheTest(t *testing.T) {
-	t.Parallel()
-	if envSelectsPostgres(t) {
-		t.Skip("the check of LIKE runs on SQLite")
-	}
-	requireFails(t, "module ticket has a LIKE that would have another result on PostgreSQL: SELECT $1 LIKE ?", func() {
-		var db *sql.DB
-		Start(t, InProcess, []modules.Module{modules.New(contract.Contract{Module: "ticket"}, modules.Database(nil), fx.Populate(&db))})
-		var matches bool
-		require.NoError(t, db.QueryRow(`SELECT $1 LIKE '%printer%'`, "Printer").Scan(&matches))
-		require.True(t, matches)
-	})
-}
-
 // The test asserts nothing itself, and its map has only two entries.
 func TestFlowThatRangesOverAMapFailsTheTest(t *testing.T) {
 	t.Parallel()

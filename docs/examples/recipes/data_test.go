@@ -34,7 +34,7 @@ func readNote(ctx context.Context, db *sql.DB, id int64) (n note.Note, err error
 func searchNotes(ctx context.Context, db *sql.DB, word string) ([]note.Note, error) {
 	fields := func(n *note.Note) []any { return []any{&n.ID, &n.Title} }
 	return storage.Select(ctx, db, fields,
-		`SELECT id, title FROM notes WHERE lower(title) LIKE lower($1) ESCAPE '\' ORDER BY id LIMIT 100`, "%"+word+"%")
+		`SELECT id, title FROM notes WHERE lower(title) LIKE lower($1) ESCAPE '\' ORDER BY id LIMIT 100`, storage.Containing(word))
 }
 
 func removeDrafts(ctx context.Context, db *sql.DB) error {
@@ -70,12 +70,15 @@ func TestDataSamples(t *testing.T) {
 			ctx := t.Context()
 			db := startPinnedNotes(t, mode)
 			_, err := db.ExecContext(ctx, `INSERT INTO notes (owner, author, title, body, draft, pinned)
-				VALUES ('', '', 'A Plan', '', true, true), ('', '', 'Milk', '', false, false)`)
+				VALUES ('', '', 'Özlem: 100% Plan', '', true, true), ('', '', 'Milk', '', false, false)`)
 			require.NoError(t, err)
 
-			found, err := searchNotes(ctx, db, "pLAN")
+			found, err := searchNotes(ctx, db, "öZLEM: 100%")
 			require.NoError(t, err)
-			require.Equal(t, []note.Note{{ID: 1, Title: "A Plan"}}, found)
+			require.Equal(t, []note.Note{{ID: 1, Title: "Özlem: 100% Plan"}}, found)
+			found, err = searchNotes(ctx, db, "M_lk")
+			require.NoError(t, err)
+			require.Empty(t, found)
 
 			require.NoError(t, removeDrafts(ctx, db))
 			_, err = readNote(ctx, db, 1)

@@ -294,10 +294,10 @@ func (cp *dbCopyCommand) printNextSteps(w io.Writer, done []dbcopy.Result, s *se
 	return nil
 }
 
-// printLikeNote names the one common difference between the engines that causes no error. A copy cannot see the program's queries.
+// printLikeNote names the most common difference that causes no error in a module that is not portable. A copy cannot see its queries.
 func (cp *dbCopyCommand) printLikeNote(w io.Writer) {
 	if cp.copiesToPostgres() {
-		fmt.Fprintln(w, "note: LIKE ignores case on SQLite, but not on PostgreSQL; in a search, write lower(a) LIKE lower(b)")
+		fmt.Fprintln(w, "note: in a module that is not portable, LIKE has ignored case on SQLite; in a search, write lower(a) LIKE lower(b)")
 	}
 }
 

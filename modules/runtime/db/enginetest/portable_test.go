@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"encoding/binary"
 	"encoding/json"
+	"math"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -101,11 +102,11 @@ func TestPortableColumns(t *testing.T) {
 	})
 }
 
-// TestPortableColumnsRefuse checks that values are rejected which would sort wrongly on SQLite, or which PostgreSQL rejects.
+// TestPortableColumnsRefuse checks that an error names the column or the constraint, also for values that only SQLite cannot store.
 func TestPortableColumnsRefuse(t *testing.T) {
 	t.Parallel()
 	p := storagetest.Params(t.TempDir())
-	p.Migrations = fstest.MapFS{"00001_a.sql": portableMigration(`CREATE TABLE a (at timestamptz CHECK (at > '2000'), day date,
+	p.Migrations = fstest.MapFS{"00001_a.sql": portableMigration(`CREATE TABLE a (at timestamptz CHECK (at > '2000'), weight double precision,
 		extra jsonb NOT NULL DEFAULT '1' CONSTRAINT short CHECK (length(extra) < 9), price numeric, CHECK (price <> 13));`)}
 	_, run, err := openWithEventLog(t, p)
 	require.NoError(t, err)
@@ -115,17 +116,14 @@ func TestPortableColumnsRefuse(t *testing.T) {
 			value  any
 			says   string
 		}{
-			{"at", "2026-01-01T00:00:00Z", "write a time.Time, now() or timestamptz(text)"},
+			{"at", "soon", "a.at takes the type timestamptz: value_does_not_fit: a value does not have the form"},
 			{"at", time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC), "years 0 to 9999"},
 			{"at", time.Time{}, "CHECK constraint failed: at > '2000'"},
-			{"day", time.Unix(1, 0), "write a time.Time at midnight in UTC */ day"},
-			{"extra", "{", "write JSON */ extra"},
+			{"extra", "{", "a.extra takes the type jsonb"},
 			{"extra", "123456789", "CHECK constraint failed: short"},
 			{"price", 13, "CHECK constraint failed: price <> 13"},
-			{"price", "", "write a number"},
-			{"price", "1,50", "write a number"},
-			{"price", "1.000.000", "write a number"},
-			{"price", []byte("1"), "write a number"},
+			{"price", "NaN", "a.price takes the type numeric"},
+			{"weight", math.NaN(), "a.weight takes the type double precision"},
 		} {
 			_, err := c.ExecContext(ctx, "INSERT INTO a ("+row.column+") VALUES ($1)", row.value)
 			require.ErrorContains(t, err, row.says)
@@ -173,11 +171,14 @@ func TestMigrationInACodePageIsRefused(t *testing.T) {
 	})
 }
 
-// TestChangeToPortableColumns follows the comment of internal/portable, with rows that were written before.
+// TestChangeToPortableColumns follows docs/reference/column-types.md, with rows that were written before.
 func TestChangeToPortableColumns(t *testing.T) {
 	testenv.SkipIfRace(t)
 	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
-		migrations := fstest.MapFS{"00001_posts.sql": storagetest.Migration("CREATE TABLE posts (at timestamptz);")}
+		migrations := fstest.MapFS{"00001_posts.sql": storagetest.Migration("CREATE TABLE posts (at timestamp);")}
+		if p.Server != nil {
+			migrations["00001_posts.sql"] = storagetest.Migration("CREATE TABLE posts (at timestamptz);")
+		}
 		p.Migrations = migrations
 		at := time.Now().In(time.FixedZone("JST", 9*3600))
 		db, run, err := openWithEventLog(t, p)
@@ -187,7 +188,7 @@ func TestChangeToPortableColumns(t *testing.T) {
 			require.NoError(t, err)
 			if p.Server == nil {
 				var stored string
-				require.NoError(t, c.QueryRowContext(ctx, "SELECT at FROM posts").Scan(&stored))
+				require.NoError(t, c.QueryRowContext(ctx, "SELECT at || '' FROM posts").Scan(&stored))
 				require.Equal(t, at.String(), stored, "a module without the line stores what it always has")
 			}
 		})
@@ -211,7 +212,7 @@ func TestChangeToPortableColumns(t *testing.T) {
 
 func TestProblems(t *testing.T) {
 	t.Parallel()
-	const tables = `CREATE TABLE a (id bigserial PRIMARY KEY, price NUMERIC(20,2), at timestamptz, extra jsonb, tags text[], weight real, photo blob,
+	const tables = `CREATE TABLE a (price NUMERIC, at timestamp, extra json, weight real, photo blob,
 		name varchar(10), n integer, token uuid, ok boolean);
 		CREATE TABLE b (id integer PRIMARY KEY); CREATE TABLE c (id integer, n bigint, PRIMARY KEY (id, n)); CREATE TABLE relays (id text);`
 	named := func(migrations fstest.MapFS) (names []string, log string) {
@@ -226,11 +227,43 @@ func TestProblems(t *testing.T) {
 		return names, text.String()
 	}
 	names, log := named(fstest.MapFS{"00001_a.sql": storagetest.Migration(tables)})
-	require.Equal(t, []string{"a.id", "a.price", "a.at", "a.extra", "a.tags", "a.weight", "a.photo", "b.id", "relays."}, names)
-	require.Contains(t, log, `table=a column=price type=numeric(20,2) effect="SQLite rounds it to about 15 digits" hint="declare it numeric in a migration with the line`)
+	require.Equal(t, []string{"a.price", "a.at", "a.extra", "a.weight", "a.photo", "b.id", "relays."}, names)
+	require.Contains(t, log, `table=a column=price type=numeric effect="SQLite rounds it to about 15 digits" hint="declare it numeric in a migration with the line`)
 
 	names, _ = named(fstest.MapFS{"00001_a.sql": storagetest.Migration(tables), "postgres/00001_a.sql": storagetest.Migration("")})
-	require.Equal(t, []string{"a.id", "a.price", "a.at", "a.extra", "relays."}, names, "the server has types of its own")
+	require.Equal(t, []string{"a.price", "a.at", "a.extra", "relays."}, names, "the server has types of its own")
+}
+
+func TestTypesThatOnlyPostgresHasAreRefused(t *testing.T) {
+	t.Parallel()
+	p := storagetest.Params(t.TempDir())
+	migrations := fstest.MapFS{"00001_a.sql": storagetest.Migration("CREATE TABLE a (name text);")}
+	p.Migrations = migrations
+	open := func() error {
+		db, _, err := openWithEventLog(t, p)
+		require.NoError(t, db.Close(t.Context()))
+		return err
+	}
+	require.NoError(t, open())
+
+	migrations["00002_b.sql"] = storagetest.Migration("CREATE TABLE b (name text);")
+	migrations["00003_c.sql"] = storagetest.Migration(`CREATE TABLE c (id bigserial PRIMARY KEY, price NUMERIC(20, 2), tags text[], n numeric);
+		ALTER TABLE a ADD COLUMN at timestamp(3) with time zone`)
+	err := open()
+	require.ErrorContains(t, err, "00003_c.sql: column c.id has the type bigserial, which only PostgreSQL has: SQLite does not fill it")
+	require.ErrorContains(t, err, `declare it bigserial PRIMARY KEY in a migration with the line "-- +holon portable"`)
+	for _, column := range []string{"c.price", "c.tags", "a.at"} {
+		require.ErrorContains(t, err, "column "+column+" has")
+	}
+	require.NotContains(t, err.Error(), "c.n ")
+
+	migrations["00002_b.sql"] = storagetest.Migration("CREATE TABLE b (id bigint);") // it has not run either
+	migrations["00004_convert.sql"] = portableMigration(`ALTER TABLE c RENAME TO old; DROP TABLE old;
+		ALTER TABLE a RENAME COLUMN at TO old; ALTER TABLE a ADD COLUMN at timestamptz; ALTER TABLE a DROP COLUMN old;`)
+	require.NoError(t, open(), "a later migration replaces the columns")
+
+	migrations["00005_d.sql"] = storagetest.Migration("CREATE TABLE d (id serial PRIMARY KEY);")
+	require.ErrorContains(t, open(), "00005_d.sql: column d.id", "each file of a portable module needs the line")
 }
 
 func TestTableWithANameOfHolon(t *testing.T) {

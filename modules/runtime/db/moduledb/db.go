@@ -64,8 +64,7 @@ type Params struct {
 	Twice bool
 	// Testing runs the functions of Transact twice on both engines. On PostgreSQL it also gives back the IDs of the first run.
 	//
-	// With Twice or Testing, the SQLite engine also warns about each LIKE that would have another result on PostgreSQL, and about each
-	// statement that lacks the filter of its tenant.
+	// With Twice or Testing, the SQLite engine also warns about each statement that lacks the filter of its tenant.
 	Testing bool
 }
 

@@ -42,14 +42,6 @@ func (d *DB) FilterWarnings() []string {
 	return d.sqlite.FilterWarnings()
 }
 
-// LikeWarnings describes each statement whose LIKE would have had another result on PostgreSQL; see Params.Testing.
-func (d *DB) LikeWarnings() []string {
-	if d.sqlite == nil {
-		return nil
-	}
-	return d.sqlite.LikeWarnings()
-}
-
 // AdoptedSchema returns the PostgreSQL schema whose tables the module has adopted, or "".
 func (d *DB) AdoptedSchema() string { return d.adopted }
 

@@ -1,7 +1,6 @@
 package portable
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -149,6 +148,9 @@ func (c *columnDecl) declareAutoIncrement(identity tokens) error {
 	return nil
 }
 
+// currentDate is an expression for today's date in UTC, in the stored form.
+const currentDate = "(date('now') || ' 00:00:00.000000Z')"
+
 // randomUUID is an expression for a version 4 UUID. It uses only SQLite's built-in functions, so other programs can insert rows too.
 const randomUUID = `(lower(hex(randomblob(4)) || '-' || hex(randomblob(2)) || '-4' || substr(hex(randomblob(2)), 2) || '-' || ` +
 	`substr('89ab', 1 + (random() & 3), 1) || substr(hex(randomblob(2)), 2) || '-' || hex(randomblob(6))))`
@@ -173,16 +175,16 @@ func (c *columnDecl) rewriteDefaultForSQLite(typ string) error {
 	case fam == familyTimestampTZ && isNow:
 		return c.setComputedDefault(expression, "(now())")
 	case fam == familyDate && (isNow || lower == "current_date"):
-		return c.setComputedDefault(expression, "(date('now') || ' 00:00:00.000000Z')")
+		return c.setComputedDefault(expression, currentDate)
 	case lower == "gen_random_uuid()":
 		return c.setComputedDefault(expression, randomUUID)
 	case !isLiteral(value):
 	case text[0] == '\'':
-		stored, err := convertLiteralForSQLite(typ, text)
+		stored, err := typeNamed(typ).convert(unquote(&node{text: text})) // for example, 'yes' becomes true for a boolean
 		if err != nil {
-			return fmt.Errorf("has a default that SQLite cannot store: %w", err)
+			return fmt.Errorf("has a default that SQLite cannot store: %s is no value of the type %s", text, typ)
 		}
-		c.replaceTokens(expression, stored)
+		c.replaceTokens(expression, literalOf(stored))
 	case fam == familyDecimal && isDecimal(text): // unquoted, SQLite would read a floating-point number
 		c.replaceTokens(expression, "'"+text+"'")
 	default:
@@ -204,30 +206,6 @@ func (c *columnDecl) defaultValue() tokens {
 
 func isLiteral(ts tokens) bool {
 	return len(ts) == 1 && (ts[0].text[0] == '\'' || ts[0].isOneOf("NULL", "TRUE", "FALSE")) || isDecimal(ts.join(""))
-}
-
-// convertLiteralForSQLite converts a column's default from a string literal to the column's type, as PostgreSQL would. For example, 'yes'
-// becomes true for a boolean. SQLite would store the string unchanged.
-func convertLiteralForSQLite(typ, literal string) (string, error) {
-	text := strings.Trim(literal, "'")
-	switch fam := familyByType[typ]; {
-	case fam == familyTimestampTZ || fam == familyDate:
-		stored, err := normalizeTime(text)
-		return "'" + stored + "'", err
-	case typ == "boolean" || typ == "bool":
-		at := slices.Index([]string{"false", "true", "f", "t", "no", "yes", "n", "y", "off", "on", "0", "1"}, strings.ToLower(text))
-		if at < 0 {
-			return "", fmt.Errorf("write true or false, not %s", literal)
-		}
-		return [...]string{"false", "true"}[at%2], nil
-	case typ == "bytea":
-		digits, isHex := strings.CutPrefix(text, `\x`)
-		if _, err := hex.DecodeString(digits); err != nil || !isHex && text != "" {
-			return "", fmt.Errorf(`write bytes as in '\x00ff', not %s`, literal)
-		}
-		return "x'" + digits + "'", nil
-	}
-	return literal, nil
 }
 
 // setComputedDefault replaces the column's default with an expression. It returns an error for a column that ALTER TABLE adds. SQLite

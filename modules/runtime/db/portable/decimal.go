@@ -2,7 +2,6 @@ package portable
 
 import (
 	"cmp"
-	"math/big"
 	"strconv"
 	"strings"
 )
@@ -64,13 +63,13 @@ func (d Decimal) CanonicalText() string {
 	return [...]string{"-0.", "0.0", "0."}[d.sign+1] + d.digits + "e" + strconv.Itoa(d.point)
 }
 
-// Round rounds the value to scale digits after the point. Like PostgreSQL, it rounds halves away from zero.
+// Round rounds the value to scale digits after the point. Like PostgreSQL, it rounds halves away from zero, and to tens for the scale -1.
 func (d Decimal) Round(scale int) Decimal {
-	if _, fraction, _ := d.CountDigits(); fraction > scale {
-		exact, _ := new(big.Rat).SetString(d.CanonicalText()) // CanonicalText always returns a valid number
-		d, _ = ParseDecimal(exact.FloatString(scale))
+	if len(d.digits)-d.point > scale {
+		units := roundedQuotient(d.units(d.scale), powerOfTen(d.scale-scale))
+		d, _ = decimalOfUnits(units, scale) // a decimal that has grown too large is still valid here
 	}
-	d.scale = scale
+	d.scale = max(scale, 0)
 	return d
 }
 

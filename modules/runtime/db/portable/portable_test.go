@@ -42,7 +42,7 @@ func TestAdapt(t *testing.T) {
 func TestAdaptReportsEveryRejectedColumn(t *testing.T) {
 	t.Parallel()
 	_, err := AdaptColumnsToSQLite(`CREATE TABLE t (a serial, b text[], c timestamp, d timestamptz(3), e numeric(5,-2), f date DEFAULT 'soon',
-		h bool DEFAULT 'maybe', i bytea DEFAULT 'ab', PRIMARY KEY (a));
+		h bool DEFAULT 'maybe', i bytea DEFAULT '\xzz', PRIMARY KEY (a));
 		ALTER TABLE t ADD g timestamptz NOT NULL DEFAULT now()`)
 	for _, says := range []string{
 		"a of table t is auto-incremented", "b of table t is an array", "c of table t is a timestamp without", "d of table t has a precision",
@@ -72,11 +72,7 @@ func FuzzAdapt(f *testing.F) {
 	f.Add("CREATE TABLE t (id serial PRIMARY KEY, at timestamptz DEFAULT (now()) CHECK (1), n numeric(3,1) DEFAULT '1'::numeric); ALTER TABLE t ADD j json")
 	f.Add("CREATE TABLE t (a date DEFAULT ', b numeric(, c")
 	f.Add("PRAGMA; BEGIN; CREATE TRIGGER t AFTER INSERT ON t BEGIN SELECT 1; END; END")
-	f.Add("SELECT CAST(cast(a AS uuid) AS date), CAST(AS json), CAST(b")
 	f.Fuzz(func(t *testing.T, sql string) {
-		if got := rewriteCastsForSQLite(sql); !strings.Contains(strings.ToUpper(sql), "CAST") {
-			require.Equal(t, sql, got)
-		}
 		got, err := AdaptColumnsToSQLite(sql)
 		if err == nil && !strings.Contains(strings.ToUpper(sql), "TABLE") {
 			require.Equal(t, sql, got)
@@ -108,6 +104,13 @@ func FuzzDecimal(f *testing.F) {
 		require.Equal(t, order, x.Compare(y))
 		require.Equal(t, order == 0, x.CanonicalText() == y.CanonicalText())
 		require.Zero(t, exact(t, a).Cmp(exact(t, x.String())))
+		for operator, want := range map[string]*big.Rat{
+			"+": new(big.Rat).Add(exact(t, a), exact(t, b)), "-": new(big.Rat).Sub(exact(t, a), exact(t, b)), "*": new(big.Rat).Mul(exact(t, a), exact(t, b)),
+		} {
+			if got, err := x.compute(operator, y); err == nil {
+				require.Zero(t, want.Cmp(exact(t, got.String())), operator)
+			}
+		}
 		require.Equal(t, strings.Replace(exact(t, a).FloatString(2), "-0.00", "0.00", 1), x.Round(2).String())
 	})
 }

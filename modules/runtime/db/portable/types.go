@@ -1,6 +1,7 @@
 package portable
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 )
@@ -18,6 +19,8 @@ const (
 type ColumnType struct {
 	// Name is in lower case and has no arguments, for example "double precision". The name of an array type ends in [].
 	Name string
+	// Size is the first argument, such as the length of a varchar or the precision of a decimal. It is 0 if there is none.
+	Size int
 	// Scale is the number of digits after the point for a decimal type, or -1 if it is unlimited.
 	Scale int
 }
@@ -25,12 +28,30 @@ type ColumnType struct {
 // ParseColumnType reads a declared type such as NUMERIC(20, 2).
 func ParseColumnType(declared string) ColumnType {
 	name, arguments, has := strings.Cut(strings.ToLower(declared), "(")
-	t := ColumnType{Name: strings.Join(strings.Fields(name), " "), Scale: -1}
+	arguments, suffix, _ := strings.Cut(arguments, ")") // as in timestamp(6) with time zone
+	t := ColumnType{Name: strings.Join(strings.Fields(name+" "+suffix), " "), Scale: -1}
 	if has {
-		_, scale, _ := strings.Cut(strings.TrimSuffix(arguments, ")"), ",")
+		size, scale, _ := strings.Cut(arguments, ",")
+		t.Size, _ = strconv.Atoi(strings.TrimSpace(size))
 		t.Scale, _ = strconv.Atoi(strings.TrimSpace(scale)) // numeric(20) has scale 0
 	}
 	return t
+}
+
+// String returns the type in a form that [ParseColumnType] reads.
+func (t ColumnType) String() string {
+	if t.Size == 0 {
+		return t.Name
+	}
+	return fmt.Sprintf("%s(%d,%d)", t.Name, t.Size, t.Scale)
+}
+
+// family returns the family of the type, or of the type that it emulates.
+func (t ColumnType) family() typeFamily {
+	if t.EmulatesPostgresType() {
+		return familyByType[strings.TrimSuffix(t.Name, "_text")]
+	}
+	return familyByType[t.Name]
 }
 
 // EmulatesPostgresType reports whether the type emulates a PostgreSQL type on SQLite, as timestamptz_text does. [AdaptColumnsToSQLite] writes such types into
@@ -65,8 +86,12 @@ const (
 	// familyUnknown covers the types that PostgreSQL does not have, and those that the command "db copy" cannot copy between the
 	// engines.
 	familyUnknown typeFamily = iota
-	familyCompatible
+	familyText
+	familyUUID
+	familyBoolean
+	familyBytes
 	familyInteger
+	familyFloat
 	familyReal
 	familySerial
 	familyTimestampTZ
@@ -74,12 +99,14 @@ const (
 	familyDate
 	familyDecimal
 	familyJSON
+	// familyFraction is that of a literal such as 0.1. It is a decimal on PostgreSQL, and a floating-point number on SQLite.
+	familyFraction
 )
 
 var familyByType = map[string]typeFamily{
-	"text": familyCompatible, "varchar": familyCompatible, "character varying": familyCompatible, "uuid": familyCompatible,
-	"boolean": familyCompatible, "bool": familyCompatible, "bytea": familyCompatible,
-	"double precision": familyCompatible, "float8": familyCompatible, "float": familyCompatible,
+	"text": familyText, "varchar": familyText, "character varying": familyText, "uuid": familyUUID,
+	"boolean": familyBoolean, "bool": familyBoolean, "bytea": familyBytes,
+	"double precision": familyFloat, "float8": familyFloat, "float": familyFloat,
 	"real": familyReal, "float4": familyReal,
 	"smallint": familyInteger, "int2": familyInteger, "integer": familyInteger, "int": familyInteger, "int4": familyInteger,
 	"bigint": familyInteger, "int8": familyInteger,
@@ -126,6 +153,8 @@ func (c Column) PortabilityProblem(sharedMigrations bool) (effect, remedy string
 		return "SQLite fills it by itself and PostgreSQL does not", "declare it bigint if the module sets it, or else bigserial PRIMARY KEY" + directiveHint
 	case fam == familyReal:
 		return "PostgreSQL rounds it to about 6 digits, so db copy refuses most values", "declare it double precision"
+	case fam == familyUnknown && c.Type.isForeign():
+		return "SQLite does not know the type, and compares its values as plain text or numbers", "declare it " + SuggestPortableType(c.Type.Name)
 	case fam == familyUnknown:
 		return "PostgreSQL lacks the type, or db copy refuses it", "declare it " + SuggestPortableType(c.Type.Name)
 	}

@@ -13,9 +13,8 @@ import (
 // SQLiteWriteConn is the connection of SQLite's writer. It shares that connection with the queries of moduledb.Bind, and uses their
 // sql.Conn only as the connection's lock.
 type SQLiteWriteConn struct {
-	shared    *sql.Conn
-	conn      *sqliteconn.Conn
-	arguments sqliteconn.Arguments
+	shared *sql.Conn
+	conn   *sqliteconn.Conn
 }
 
 // NewSQLiteWriteConn returns a Conn for the connection behind shared. The caller must call CloseStatements before it closes shared.
@@ -23,7 +22,6 @@ func NewSQLiteWriteConn(shared *sql.Conn) (*SQLiteWriteConn, error) {
 	c := &SQLiteWriteConn{shared: shared}
 	err := shared.Raw(func(conn any) error {
 		c.conn = sqliteconn.New(conn.(portable.SQLiteConn))
-		c.arguments = sqliteconn.ArgumentsOf(conn)
 		return nil
 	})
 	if err != nil {
@@ -52,7 +50,7 @@ func (c *SQLiteWriteConn) withLock(work func() error) error {
 }
 
 func (c *SQLiteWriteConn) exec(ctx context.Context, text string, args []any) (result execResult, err error) {
-	values, err := c.arguments.Convert(args)
+	values, err := sqliteconn.ConvertArguments(args)
 	if err != nil {
 		return execResult{}, err
 	}
@@ -65,7 +63,7 @@ func (c *SQLiteWriteConn) exec(ctx context.Context, text string, args []any) (re
 
 // query buffers the whole result, because the transaction's next statement needs the connection.
 func (c *SQLiteWriteConn) query(ctx context.Context, text string, args []any, _ int) (result *rows, err error) {
-	values, err := c.arguments.Convert(args)
+	values, err := sqliteconn.ConvertArguments(args)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +99,7 @@ type sqliteReadConn struct {
 }
 
 func (c sqliteReadConn) exec(ctx context.Context, text string, args []any) (execResult, error) {
-	values, err := c.pool.Convert(args)
+	values, err := sqliteconn.ConvertArguments(args)
 	if err != nil {
 		return execResult{}, err
 	}
@@ -109,7 +107,7 @@ func (c sqliteReadConn) exec(ctx context.Context, text string, args []any) (exec
 }
 
 func (c sqliteReadConn) query(ctx context.Context, text string, args []any, maxBytes int) (*rows, error) {
-	values, err := c.pool.Convert(args)
+	values, err := sqliteconn.ConvertArguments(args)
 	if err != nil {
 		return nil, err
 	}

@@ -15,11 +15,9 @@ import (
 
 	"holon/modules/runtime/db/disk"
 	"holon/modules/runtime/db/engine"
-	"holon/modules/runtime/db/portable"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqldriver"
 	"holon/modules/runtime/db/sqlite/filtercheck"
-	"holon/modules/runtime/db/sqlite/likecheck"
 	"holon/modules/runtime/db/sqlite/sqliteconn"
 	"holon/modules/runtime/db/sqlite/sqlitefile"
 	"holon/modules/runtime/db/sqlite/wal"
@@ -54,8 +52,6 @@ type Engine struct {
 	parts *engine.Parts
 
 	writerCache, readerCache sqlitefile.CacheSize
-	// likes is nil, except under --strict and in tests.
-	likes *likecheck.Checker
 	// filters watches the connections of a module with tenants.
 	filters *filtercheck.Checker
 
@@ -91,9 +87,6 @@ func New(parts *engine.Parts) *Engine {
 		queue:     writeQueue{module: c.Module, metrics: parts.Gate.Metrics, batchSize: write.MaxBatchSize, requests: make(chan *write.Request, maxQueuedWrites)},
 		space:     freeSpaceWatcher{log: c.Log, diskFull: &parts.DiskFull},
 		followers: followerSet{tail: wal.NewTail()},
-	}
-	if c.Twice || c.Testing {
-		e.likes = likecheck.New(c.Log)
 	}
 	e.filters = filtercheck.New(c.Tenant, c.Twice || c.Testing, c.Log)
 	e.LimitCache(defaultCacheSize)
@@ -218,21 +211,18 @@ func (e *Engine) newWriter(ctx context.Context) (*writer, error) {
 	}, nil
 }
 
-// driverWrappers adapts the connections for the module's own statements. If the module's migrations request it, the connections
-// convert column values to the Go types that PostgreSQL would return. If the node keeps its requests, they also trace statements.
+// driverWrappers adapts the connections for the module's own statements. Those of a portable module have PostgreSQL's results. If the node
+// keeps its requests, they also trace statements.
 func (e *Engine) driverWrappers() []func(driver.Connector) driver.Connector {
 	var wrappers []func(driver.Connector) driver.Connector
-	if e.likes != nil { // first, because it needs the driver's own connections
-		wrappers = append(wrappers, e.likes.WrapConnector)
+	if e.parts.Migrations.IsPortable() { // first, so that the others see the author's own SQL
+		wrappers = append(wrappers, e.parts.Migrations.PortableModule().WrapConnector)
 	}
 	if e.parts.Config.Tenant != "" {
 		wrappers = append(wrappers, e.filters.WrapConnector)
 	}
 	if tracedetail.AnyEnabled() {
 		wrappers = append(wrappers, sqltrace.WrapSQLite)
-	}
-	if e.parts.Migrations.IsPortable() {
-		wrappers = append(wrappers, portable.WrapConnector)
 	}
 	return wrappers
 }
@@ -340,14 +330,14 @@ const maxTenureMarks = 1000
 func (e *Engine) RecordUseAsLiveDatabase(ctx context.Context, since time.Time, mark string) error {
 	var settledAt int64
 	err := e.writeOwnTables(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q sqlconn.DBTX) error {
-		err := q.QueryRowContext(ctx, `UPDATE holon_store SET settled_at = coalesce(settled_at, $1) RETURNING settled_at`, since.UnixMicro()).Scan(&settledAt)
-		if err != nil {
+		const settle = `UPDATE holon_store SET settled_at = coalesce(settled_at, $1), probed_at = $2 RETURNING settled_at` // see createLapseTrigger
+		if err := q.QueryRowContext(ctx, settle, since.UnixMicro(), time.Now().UnixMicro()).Scan(&settledAt); err != nil {
 			return err
 		}
 		if _, err := q.ExecContext(ctx, `INSERT INTO holon_marks (mark) VALUES ($1) ON CONFLICT DO NOTHING`, mark); err != nil {
 			return err
 		}
-		_, err = q.ExecContext(ctx, `DELETE FROM holon_marks WHERE id <= (SELECT max(id) FROM holon_marks) - $1`, maxTenureMarks)
+		_, err := q.ExecContext(ctx, `DELETE FROM holon_marks WHERE id <= (SELECT max(id) FROM holon_marks) - $1`, maxTenureMarks)
 		return err
 	})
 	if err != nil {
@@ -377,14 +367,6 @@ func (e *Engine) InternalQuerier() sqlrows.Querier { return e.readPool.DB }
 
 // FilterWarnings describes each statement that has reached the rows of other tenants.
 func (e *Engine) FilterWarnings() []string { return e.filters.Warnings() }
-
-// LikeWarnings describes each statement whose LIKE would have had another result on PostgreSQL.
-func (e *Engine) LikeWarnings() []string {
-	if e.likes == nil {
-		return nil
-	}
-	return e.likes.Warnings()
-}
 
 // Follow starts to track which pages of the open file change, as moduledb.DB.Follow describes.
 func (e *Engine) Follow(ctx context.Context, resumeToken string) (*Follower, error) {

@@ -42,10 +42,8 @@ func (m *migrator) migrate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, h := range histories {
-		if err := m.applyPendingMigrations(ctx, h); err != nil {
-			return fmt.Errorf("migrate %s: %w", h.Name, err)
-		}
+	if err := m.applyAllPending(ctx, histories); err != nil {
+		return err
 	}
 	if err := m.checkForeignKeys(ctx); err != nil {
 		return err
@@ -72,6 +70,28 @@ func (m *migrator) migrate(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// applyAllPending runs the pending migrations of each history, unless those of the module have a type that SQLite would mishandle.
+func (m *migrator) applyAllPending(ctx context.Context, histories []migrate.History) error {
+	var ownPending []string
+	if i := slices.IndexFunc(histories, func(h migrate.History) bool { return h.Name == m.migrations.Module }); i >= 0 {
+		pending, _, err := histories[i].PendingMigrations(ctx, m.pool)
+		for _, source := range pending {
+			ownPending = append(ownPending, source.Path)
+		}
+		if err := cmp.Or(err, portable.CheckTypes(m.migrations.SQLiteFiles(m.migrations.ModuleFiles), ownPending)); err != nil {
+			return fmt.Errorf("migrate %s: %w", m.migrations.Module, err)
+		}
+	}
+	return m.withPortableRules(ctx, len(ownPending) > 0, func() error {
+		for _, h := range histories {
+			if err := m.applyPendingMigrations(ctx, h); err != nil {
+				return fmt.Errorf("migrate %s: %w", h.Name, err)
+			}
+		}
+		return nil
+	})
 }
 
 // migrationHistories returns the migration history of each attached component, and then that of the module. It fails if a component's name is

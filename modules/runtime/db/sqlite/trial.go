@@ -116,7 +116,8 @@ func (t *trial) migrate(ctx context.Context, e *Engine) (err error) {
 	failure := m.migrate(ctx)
 	t.upgrade.Took = time.Since(began)
 	t.upgrade.Fail(migrations.ExplainTableNameCollision(failure))
-	return nil
+	const selectNeedsRules = `SELECT EXISTS (SELECT 1 FROM holon_needs WHERE part = $1 AND version > 0)`
+	return e.writePool.QueryRowContext(ctx, selectNeedsRules, migrate.RulesPart).Scan(&t.upgrade.NeedsRules)
 }
 
 // copyFile copies the pages of one snapshot. Writers go on meanwhile.

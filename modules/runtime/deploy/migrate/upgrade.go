@@ -16,6 +16,8 @@ type Upgrade struct {
 	Handovers []Handover
 	// Gives has the tables whose rows other modules take before the migrations run.
 	Gives []string
+	// AppliesRules is the result of [Unopened.LacksRules].
+	AppliesRules bool
 	// Outcome is set by [Try].
 	Outcome
 	hasOutcome bool
@@ -34,6 +36,8 @@ type Outcome struct {
 	// Removes is true if a migration takes anything away, and harmful lists those that make a Change. A later migration may undo either.
 	Removes bool
 	harmful []Migration
+	// NeedsRules is true if only a release with the rules for portable modules may write to the file afterwards.
+	NeedsRules bool
 	// PolicyGaps is what [Unopened.PolicyGaps] would return after the migrations.
 	PolicyGaps string
 	// ChangedTables are the tables of Upgrade.Gives whose rows or columns a migration changes.

@@ -21,7 +21,10 @@ func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isC
 	var trials []migrationTrial
 	var upgrades []*migrate.Upgrade
 	for _, p := range inOpeningOrder(plans) {
-		t := newMigrationTrial(p, plans, accept)
+		t, err := newMigrationTrial(ctx, p, plans, accept)
+		if err != nil {
+			return err
+		}
 		trials = append(trials, t)
 		if t.steps() > 0 && (isCheck || !t.isAccepted) {
 			upgrades = append(upgrades, t.Upgrade)
@@ -46,6 +49,7 @@ func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isC
 	}
 	for _, t := range trials {
 		t.reportMarks()
+		t.reportRules()
 		t.reportChangedTables()
 		if err := t.reportPolicyGaps(ctx); err != nil {
 			return err
@@ -78,9 +82,9 @@ type migrationTrial struct {
 	isAccepted bool
 }
 
-func newMigrationTrial(p *storePlan, all []*storePlan, accept []string) migrationTrial {
+func newMigrationTrial(ctx context.Context, p *storePlan, all []*storePlan, accept []string) (t migrationTrial, err error) {
 	p.upgrade = p.source.Upgrade(p.pending, p.handovers)
-	t := migrationTrial{Upgrade: p.upgrade, plan: p}
+	t = migrationTrial{Upgrade: p.upgrade, plan: p}
 	t.isAccepted = slices.Contains(accept, t.findingName()) || slices.Contains(accept, AcceptAll)
 	t.Incomplete = "they were not tried"
 	for _, receiver := range all {
@@ -90,13 +94,22 @@ func newMigrationTrial(p *storePlan, all []*storePlan, accept []string) migratio
 			}
 		}
 	}
-	return t
+	if p.owner != "" {
+		t.AppliesRules, err = p.source.LacksRules(ctx)
+	}
+	return t, err
 }
 
 func (t migrationTrial) findingName() string { return t.plan.Module() + ":migrations" }
 
 // steps counts the changes that opening the database would commit one by one.
-func (t migrationTrial) steps() int { return len(t.Pending) + len(t.Handovers) }
+func (t migrationTrial) steps() int {
+	steps := len(t.Pending) + len(t.Handovers)
+	if t.AppliesRules {
+		steps++
+	}
+	return steps
+}
 
 func (t migrationTrial) changesData() bool { return t.plan.owner != "" && len(t.Pending) > 0 }
 
@@ -141,7 +154,7 @@ func (t migrationTrial) needsMarks() bool { return t.plan.last != nil && !t.isMa
 func (t migrationTrial) mayLockOutLastRelease() bool {
 	isMarked := func(m migrate.Migration) bool { return m.Breaks || m.Decided && m.MayRemove }
 	removes := t.Removes || slices.ContainsFunc(t.Pending, isMarked)
-	return len(t.Handovers) > 0 || t.changesData() && removes
+	return len(t.Handovers) > 0 || t.AppliesRules || t.changesData() && removes
 }
 
 // hasUntriedRemoval reports whether a migration that may remove something has not run on a copy.
@@ -160,6 +173,19 @@ func (t migrationTrial) reportMarks() {
 	}
 }
 
+// reportRules tells that the file of a portable module is converted, and whether the release before can come back.
+func (t migrationTrial) reportRules() {
+	if !t.AppliesRules || t.Failure != nil {
+		return
+	}
+	f := Finding{Name: t.findingName(), Level: Handled, Module: t.plan.Module(), StopsOlderNodes: t.NeedsRules,
+		Change: "the stored values and the indexes get PostgreSQL's rules"}
+	if t.NeedsRules {
+		f.Change += "; an index, constraint, view or trigger then needs them, so holon 0.6 cannot come back"
+	}
+	t.plan.findings = append(t.plan.findings, f)
+}
+
 // reportChangedTables refuses to hand over a table whose changes the new owner would miss.
 func (t migrationTrial) reportChangedTables() {
 	for _, table := range t.Gives {
@@ -174,7 +200,11 @@ func (t migrationTrial) reportChangedTables() {
 // reportOutcome leaves a failure to the real run, unless that must succeed. A copy may differ from the original, and then fail alone.
 func (t migrationTrial) reportOutcome(mustSucceed bool) {
 	if t.Failure != nil && (mustSucceed || t.Unjudged() != nil) {
-		t.report(Refused, "a migration fails on a copy of the data: "+t.Failure.Error(), "Correct the migration or the rows that it fails on.")
+		change, remedy := "a migration fails", "Correct the migration or the rows that it fails on."
+		if t.AppliesRules && t.Tried == len(t.Pending) {
+			change, remedy = "the upgrade fails", "The release before still runs on this data."
+		}
+		t.report(Refused, change+" on a copy of the data: "+t.Failure.Error(), remedy)
 		return
 	}
 	t.reportExposures()

@@ -6,29 +6,9 @@ import (
 	"fmt"
 )
 
-// Arguments converts the arguments of statements to the values that SQLite's driver accepts, by the rules of database/sql.
-type Arguments struct {
-	// checker is nil unless a wrapper of the driver has its own rules, as package portable has.
-	checker driver.NamedValueChecker
-}
-
-// ArgumentsOf returns the rules of a connector or of a connection.
-func ArgumentsOf(connectorOrConn any) Arguments {
-	checker, _ := connectorOrConn.(driver.NamedValueChecker)
-	return Arguments{checker}
-}
-
-// CheckNamedValue converts one argument in place.
-func (a Arguments) CheckNamedValue(v *driver.NamedValue) (err error) {
-	if a.checker != nil {
-		return a.checker.CheckNamedValue(v)
-	}
-	v.Value, err = driver.DefaultParameterConverter.ConvertValue(v.Value)
-	return err
-}
-
-// Convert converts the arguments of a statement. Its errors have the same text as those of database/sql.
-func (a Arguments) Convert(args []any) ([]driver.NamedValue, error) {
+// ConvertArguments converts the arguments of a statement to the values that SQLite's driver accepts. It has the rules and the errors of
+// database/sql.
+func ConvertArguments(args []any) (_ []driver.NamedValue, err error) {
 	values := make([]driver.NamedValue, len(args))
 	for i, arg := range args {
 		v := &values[i]
@@ -37,7 +17,7 @@ func (a Arguments) Convert(args []any) ([]driver.NamedValue, error) {
 			v.Name = named.Name
 			v.Value = named.Value
 		}
-		if err := a.CheckNamedValue(v); err != nil {
+		if v.Value, err = driver.DefaultParameterConverter.ConvertValue(v.Value); err != nil {
 			return nil, fmt.Errorf("sql: converting argument %s type: %w", describeArgument(v), err)
 		}
 	}

@@ -14,7 +14,6 @@ import (
 // Pool holds the read connections of a module.
 type Pool struct {
 	*connpool.Pool[*Conn]
-	Arguments
 	// DB borrows a connection for each statement. It has no transactions.
 	DB *sql.DB
 
@@ -23,7 +22,7 @@ type Pool struct {
 
 // NewPool returns a pool of up to size connections from a connector of SQLite's driver. The caller must call Close.
 func NewPool(from driver.Connector, size int) *Pool {
-	p := &Pool{Arguments: ArgumentsOf(from)}
+	p := &Pool{}
 	p.Pool = connpool.New(size, func(ctx context.Context) (*Conn, error) {
 		conn, err := from.Connect(ctx)
 		if err != nil {

@@ -54,8 +54,6 @@ func (c sqlConn) PrepareContext(ctx context.Context, text string) (driver.Stmt, 
 	return sqlStmt{c, text}, nil
 }
 
-func (c sqlConn) CheckNamedValue(v *driver.NamedValue) error { return c.pool.CheckNamedValue(v) }
-
 func (sqlConn) Begin() (driver.Tx, error) { return nil, errors.ErrUnsupported }
 func (sqlConn) Close() error              { return nil }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"strings"
 
 	"holon/modules/storage"
 	"holon/modules/user"
@@ -46,11 +45,12 @@ var newestFirst = contract.List[application.Application, int64]{
 }
 
 func (s *store) list(ctx context.Context, r application.ListRequest) (contract.Page[application.Application], error) {
-	pattern := "%" + escapeWildcards(strings.ToLower(r.Search)) + "%"
+	pattern := storage.Containing(r.Search)
 	return newestFirst.Page(r.PageRequest, func(after int64, limit int) ([]application.Application, error) {
 		return storage.Select(ctx, s.db, fields, `SELECT `+columns+` FROM applications
 			WHERE foundation = $1 AND (owner = $2 OR $3 AND status <> 'draft')
-			  AND ($4 = '' OR status = $4) AND fund_id = coalesce($5, fund_id) AND search_text LIKE $6 ESCAPE '\'
+			  AND ($4 = '' OR status = $4) AND fund_id = coalesce($5, fund_id)
+			  AND lower(title || ' ' || applicant) LIKE lower($6) ESCAPE '\'
 			  AND id < $7 ORDER BY id DESC LIMIT $8`,
 			foundation.Of(ctx), contract.PrincipalOf(ctx).Subject, isStaff(ctx), r.Status, r.FundID, pattern, after, limit)
 	})
@@ -58,15 +58,15 @@ func (s *store) list(ctx context.Context, r application.ListRequest) (contract.P
 
 // insert gives the application its foundation's next number. Transactions are serializable, so no two applications get the same.
 func (s *store) insert(ctx context.Context, a application.Application) (application.Application, error) {
-	return s.write(ctx, `INSERT INTO applications (foundation, id, owner, applicant, title, summary, search_text, fund_id, cents)
-		VALUES ($1, (SELECT coalesce(max(id), 0) + 1 FROM applications WHERE foundation = $1), $2, $3, $4, $5, $6, $7, $8)`,
-		foundation.Of(ctx), a.Owner, a.Applicant, a.Title, a.Summary, searchText(a), a.FundID, a.Cents)
+	return s.write(ctx, `INSERT INTO applications (foundation, id, owner, applicant, title, summary, fund_id, cents)
+		VALUES ($1, (SELECT coalesce(max(id), 0) + 1 FROM applications WHERE foundation = $1), $2, $3, $4, $5, $6, $7)`,
+		foundation.Of(ctx), a.Owner, a.Applicant, a.Title, a.Summary, a.FundID, a.Cents)
 }
 
 func (s *store) update(ctx context.Context, a application.Application) (application.Application, error) {
-	return s.write(ctx, `UPDATE applications SET title = $3, summary = $4, search_text = $5, fund_id = $6, cents = $7,
-		granted_cents = $8, status = $9, submitted_at = $10 WHERE foundation = $1 AND id = $2`,
-		foundation.Of(ctx), a.ID, a.Title, a.Summary, searchText(a), a.FundID, a.Cents, a.GrantedCents, a.Status, a.SubmittedAt)
+	return s.write(ctx, `UPDATE applications SET title = $3, summary = $4, fund_id = $5, cents = $6,
+		granted_cents = $7, status = $8, submitted_at = $9 WHERE foundation = $1 AND id = $2`,
+		foundation.Of(ctx), a.ID, a.Title, a.Summary, a.FundID, a.Cents, a.GrantedCents, a.Status, a.SubmittedAt)
 }
 
 // advance sets the status if the application has one of the statuses in from. So a flow's step can repeat it.
@@ -111,13 +111,6 @@ const columns = `id, title, summary, fund_id, cents, owner, applicant, status, g
 func fields(a *application.Application) []any {
 	return []any{&a.ID, &a.Title, &a.Summary, &a.FundID, &a.Cents, &a.Owner, &a.Applicant, &a.Status, &a.GrantedCents, &a.CreatedAt, &a.SubmittedAt}
 }
-
-// searchText lowers the letters in Go, because SQLite's lower changes only ASCII letters.
-func searchText(a application.Application) string {
-	return strings.ToLower(a.Title + "\n" + a.Applicant)
-}
-
-var escapeWildcards = strings.NewReplacer(`\`, `\\`, `%`, `\%`, `_`, `\_`).Replace
 
 func eventOf(a application.Application) application.Event {
 	return application.Event{ID: a.ID, Owner: a.Owner, Status: a.Status}

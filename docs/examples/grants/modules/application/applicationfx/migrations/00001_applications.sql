@@ -7,7 +7,6 @@ CREATE TABLE applications (
   applicant     text NOT NULL,
   title         text NOT NULL,
   summary       text NOT NULL,
-  search_text   text NOT NULL,
   fund_id       bigint NOT NULL,
   cents         bigint NOT NULL CHECK (cents > 0),
   granted_cents bigint CHECK (granted_cents BETWEEN 1 AND cents),

@@ -1,0 +1,223 @@
+package portable
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Module tells the translator about the tables of a portable module.
+type Module struct {
+	// OwnTables are holon's tables without its prefix. Statements on holon's tables and on SQLite's are not translated.
+	OwnTables []string
+	// HasPostgresMigrations is true if PostgreSQL runs other migrations than SQLite. The types that SQLite has itself then say nothing
+	// about PostgreSQL's: an integer may stand for a bigint or a boolean.
+	HasPostgresMigrations bool
+}
+
+func (m Module) isOwnTable(name string) bool {
+	prefix, _, hasPrefix := strings.Cut(name, "_")
+	return hasPrefix && slices.Contains([]string{"holon", "sqlite", "pragma"}, prefix) || slices.Contains(m.OwnTables, name)
+}
+
+// catalog returns the statement that has created a table or a view, or "" if there is none with that name.
+type catalog func(name string) (definition string, err error)
+
+// translation is a statement as SQLite must run it to have PostgreSQL's result.
+type translation struct {
+	sql string
+	// parameters has the positional parameters whose types the statement shows.
+	parameters map[int]parameter
+}
+
+// parameter says how to convert an argument.
+type parameter struct {
+	valueType
+	// target describes where the argument is written or cast. If it is empty, an argument that does not fit the type stays as it is.
+	target string
+}
+
+// translator translates one statement. It is not a validator: it follows the structure of SELECT, INSERT, UPDATE, DELETE and CREATE as far as
+// it needs to know the types of values, and passes over the rest.
+type translator struct {
+	module  Module
+	catalog catalog
+	// uses counts how often the statement has each parameter.
+	uses       map[int]int
+	parameters map[int]parameter
+	// relations has the columns of the tables and views that were looked up.
+	relations map[string][]value
+	// namesOwnTable is true for a statement of holon, or for one that reads SQLite's catalog.
+	namesOwnTable bool
+	err           error
+}
+
+func newTranslator(m Module, c catalog) *translator {
+	return &translator{module: m, catalog: c, uses: map[int]int{}, parameters: map[int]parameter{}, relations: map[string][]value{}}
+}
+
+// translate translates one statement. It returns only the errors of the catalog.
+func (m Module) translate(sql string, c catalog) (translation, error) {
+	statement, trail := parse(sql)
+	t := newTranslator(m, c)
+	statement.countParameters(t.uses)
+	t.statement(statement)
+	if t.namesOwnTable {
+		return translation{sql: sql}, t.err
+	}
+	return translation{statement.String() + trail, t.parameters}, t.err
+}
+
+func (t *translator) statement(ns nodes) {
+	ns = ns.skip(";", "EXPLAIN", "QUERY", "PLAN")
+	for ns.at(len(ns) - 1).is(";") {
+		ns = ns[:len(ns)-1]
+	}
+	if ns.at(0).is("CREATE", "ALTER") {
+		t.definition(ns)
+		return
+	}
+	t.query(ns, nil, nil)
+}
+
+// relation returns the columns of a table or a view, or none if they are unknown.
+func (t *translator) relation(name string) []value {
+	if t.module.isOwnTable(name) {
+		t.namesOwnTable = true
+	}
+	if columns, isKnown := t.relations[name]; isKnown || t.namesOwnTable {
+		return columns
+	}
+	t.relations[name] = nil // a view may refer to itself
+	definition, err := t.catalog(name)
+	t.err = cmp.Or(t.err, err)
+	statement, _ := parse(definition)
+	t.relations[name] = t.definition(statement)
+	t.namesOwnTable = false // only a view has named one
+	return t.relations[name]
+}
+
+// query translates a statement that reads or writes rows, and returns the columns of its result. outer is nil except for a subquery, and
+// for a statement in a trigger. onColumns may be nil. Otherwise it gets the columns as early as a recursive query needs them.
+func (t *translator) query(ns nodes, outer *scope, onColumns func([]value)) []value {
+	s := &scope{outer: outer}
+	if ns.at(0).is("WITH") {
+		body := ns.from(ns.index("SELECT", "VALUES", "INSERT", "REPLACE", "UPDATE", "DELETE"))
+		t.with(ns[:len(ns)-len(body)].skip("WITH", "RECURSIVE"), s)
+		ns = body
+	}
+	switch first := ns.at(0); {
+	case first.is("SELECT", "VALUES"):
+		return t.compound(ns, s, onColumns)
+	case first.is("INSERT", "REPLACE"):
+		t.insert(ns, s)
+	case first.is("UPDATE", "DELETE"):
+		t.updateOrDelete(ns, s)
+	}
+	return nil
+}
+
+// with translates the queries of a WITH clause, and adds them to s.
+func (t *translator) with(ns nodes, s *scope) {
+	s.queries = make(map[string][]value)
+	for _, item := range ns.split(",") {
+		head, _ := item.cut("AS")
+		name := head.nameAt(0)
+		define := func(columns []value) { s.queries[name] = renamed(columns, head.at(1).inner.names()) }
+		define(nil)
+		define(t.query(item[len(item)-1].inner, s, define))
+	}
+}
+
+// insert translates INSERT INTO table [AS alias] [(columns)] rows [ON CONFLICT …] [RETURNING …].
+func (t *translator) insert(ns nodes, s *scope) {
+	_, ns = ns.cut("INTO")
+	ns, returning := ns.cut("RETURNING")
+	head, _ := ns.cut("SELECT", "VALUES", "WITH", "DEFAULT")
+	rows := ns[len(head):]
+	upsert := rows.from(rows.indexOfPair("ON", "CONFLICT"))
+	rows = rows[:len(rows)-len(upsert)]
+
+	target := t.target(head)
+	columns := slices.DeleteFunc(slices.Clone(target.columns), func(c value) bool { return c.isGenerated })
+	if list := head.at(len(head) - 1); list.is("(") {
+		columns = target.columnsNamed(list.inner.names())
+	}
+	if rows.at(0).is("VALUES") && !rows.has("UNION") {
+		for _, row := range rows[1:].split(",") {
+			t.assignAll(t.list(row[0].inner, s), columns)
+		}
+	} else if rows.isQuery() {
+		t.assignQuery(rows, columns, s)
+	}
+
+	s.sources = []source{target, {name: "excluded", columns: target.columns}}
+	t.clauses(upsert, target, s)
+	t.results(returning, s)
+}
+
+// updateOrDelete translates UPDATE [OR …] table SET … and DELETE FROM table, each with its further clauses.
+func (t *translator) updateOrDelete(ns nodes, s *scope) {
+	ns = ns[1:].skip("FROM")
+	if ns.at(0).is("OR") {
+		ns = ns.from(2)
+	}
+	head, _ := ns.cut(clauseKeywords...)
+	target := t.target(head)
+	s.sources = []source{target}
+	t.clauses(ns[len(head):], target, s)
+}
+
+// target returns the table that a statement writes to.
+func (t *translator) target(head nodes) source {
+	target := source{name: head.nameAt(0), columns: t.relation(head.nameAt(0))}
+	if head.at(1).is("AS") {
+		target.name = head.nameAt(2)
+	}
+	return target
+}
+
+// assignments translates the list after SET.
+func (t *translator) assignments(ns nodes, target source, s *scope) {
+	for _, item := range ns.split(",") {
+		right := item.from(2)
+		switch names := item[0].inner.names(); {
+		case names == nil:
+			t.assignAll([]value{t.expression(right, s)}, target.columnsNamed([]string{item.nameAt(0)}))
+		case right.at(0).inner.isQuery():
+			t.assignQuery(right[0].inner, target.columnsNamed(names), s)
+		default:
+			t.assignAll(t.list(right.at(0).inner, s), target.columnsNamed(names))
+		}
+	}
+}
+
+// assignAll checks and converts each value for the column at its position.
+func (t *translator) assignAll(values, columns []value) {
+	for i := range min(len(values), len(columns)) {
+		t.coerce(values[i], columns[i].valueType, columns[i].origin)
+	}
+}
+
+// assignQuery is like assignAll for the rows of a query. It converts them in an outer query, so that DISTINCT, GROUP BY and ORDER BY keep
+// their meaning.
+func (t *translator) assignQuery(query nodes, columns []value, s *scope) {
+	results := t.query(query, s, nil)
+	var names, values []string
+	for i, column := range columns {
+		name := fmt.Sprint("c", i)
+		v := value{nodes: nodes{{text: name}}}
+		if len(results) == len(columns) {
+			t.adopt(results[i], column.unlimited())
+			v.valueType = results[i].valueType
+			v.isChecked = results[i].isChecked
+		}
+		t.coerce(v, column.valueType, column.origin)
+		names = append(names, name)
+		values = append(values, v.nodes.String())
+	}
+	if !slices.Equal(names, values) { // the WHERE keeps a following ON CONFLICT from looking like a join's ON
+		query.wrap("WITH holon_written ("+strings.Join(names, ", ")+") AS (", ") SELECT "+strings.Join(values, ", ")+" FROM holon_written WHERE 1")
+	}
+}

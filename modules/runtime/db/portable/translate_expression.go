@@ -1,0 +1,239 @@
+package portable
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"holon/modules/runtime/db/sqlconn"
+)
+
+// value is what the translator knows about an expression or a column.
+type value struct {
+	valueType
+	// nodes is empty for a column that the statement does not spell out.
+	nodes nodes
+	// name is the name of a column or result. origin is table.column for a column of a table.
+	name, origin string
+	// isChecked is true if the value is known to have the stored form of its type, and to be within the type's limits.
+	isChecked                bool
+	isNeverNull, isGenerated bool
+	// dividesAsDecimal is true for a sum of bigints, which is a numeric on PostgreSQL.
+	dividesAsDecimal bool
+	// items has the values of a list in parentheses.
+	items []value
+}
+
+// single returns the value's only node, or an empty one if the value has several, or is wrapped.
+func (v value) single() *node {
+	if len(v.nodes) != 1 || v.nodes[0].before != "" {
+		return &node{}
+	}
+	return v.nodes[0]
+}
+
+// isOfUnknownNumberType reports whether a value may be a floating-point number, such as the result of a function of SQLite.
+func (v value) isOfUnknownNumberType() bool {
+	return numberRank[v.family] == 0 && v.single().parameter == 0 && !v.single().is("NULL")
+}
+
+// connectives are the keywords and symbols that stand between or before the operands of an expression.
+var connectives = []string{
+	"AND", "OR", "NOT", "IN", "IS", "ISNULL", "NOTNULL", "LIKE", "ILIKE", "GLOB", "REGEXP", "MATCH", "ESCAPE", "BETWEEN", "EXISTS",
+	"WHEN", "THEN", "ELSE", "DISTINCT", "FROM", "ALL", "AS", "BY", "ON", "WHERE", "ASC", "DESC",
+	",", "=", "==", "<", ">", "<=", ">=", "<>", "!=", "*", "/", "%", "||", "->", "->>", "&", "|", "<<", ">>", "~", "::", ";", ")",
+}
+
+// comparisons are the connectives that can stand between two values of the same type.
+var comparisons = []string{"=", "==", "<", ">", "<=", ">=", "<>", "!=", "IS", "NOT", "DISTINCT", "FROM", "IN", "BETWEEN"}
+
+func startsOperand(n *node) bool { return n.text != "" && !n.is(connectives...) }
+
+// list translates the expressions between the commas of a row, of a function's arguments or of a window. The last two may have an ORDER BY.
+func (t *translator) list(ns nodes, s *scope) (values []value) {
+	ns, order := ns.cut("ORDER")
+	order, _ = order.cut("ROWS", "RANGE", "GROUPS")
+	t.orderBy(order, nil, s)
+	for _, item := range ns.skip("DISTINCT", "ALL").split(",") {
+		values = append(values, t.expression(item, s))
+	}
+	return values
+}
+
+// expression translates operands and the connectives between them. The result has a type only if there is no connective.
+func (t *translator) expression(ns nodes, s *scope) value {
+	p := operandParser{translator: t, scope: s, all: ns}
+	var left *value
+	var isInBetween bool
+	for p.next < len(ns) {
+		if startsOperand(p.peek()) {
+			operand := p.operand()
+			if len(operand.nodes) == len(ns) {
+				return operand
+			}
+			if left != nil {
+				t.compare(*left, operand)
+			}
+			left = cmp.Or(left, &operand)
+			continue
+		}
+		switch connective := p.take(); {
+		case connective.is("LIKE", "ILIKE") && left != nil && startsOperand(p.peek()):
+			p.like(*left, connective)
+			left = nil
+		case connective.is("AND") && isInBetween:
+			isInBetween = false
+		case connective.is(comparisons...):
+			isInBetween = connective.is("BETWEEN")
+		default:
+			left = nil
+		}
+	}
+	return value{nodes: ns}
+}
+
+// compare gives a literal or a parameter the type of the value that it is compared with.
+func (t *translator) compare(a, b value) {
+	for i, item := range b.items {
+		if len(a.items) > 1 && len(item.items) <= 1 && i < len(a.items) {
+			t.compare(a.items[i], item)
+		} else {
+			t.compare(a, item)
+		}
+	}
+	for _, pair := range [...][2]value{{a, b}, {b, a}} {
+		if typed, other := pair[0], pair[1]; typed.family != familyInteger && other.family != familyInteger {
+			t.adopt(other, typed.unlimited())
+		}
+	}
+}
+
+// like translates the rest of a LIKE into a GLOB, which heeds case. Its pattern is converted here if it is a literal.
+func (p *operandParser) like(text value, operator *node) {
+	start := p.next
+	pattern := p.operand()
+	escape := value{nodes: nodes{{text: `'\'`}}}
+	if p.peek().is("ESCAPE") && startsOperand(p.all.at(p.next+1)) {
+		p.take().text = ","
+		escape = p.operand()
+	}
+	if operator.is("ILIKE") {
+		text.nodes.wrap(functionPrefix+"lower(", ")")
+		pattern.nodes.wrap(functionPrefix+"lower(", ")")
+	}
+	operator.text = "GLOB"
+	arguments := p.all[start:p.next]
+	glob, err := likeAsGlob(unquote(pattern.single()), unquote(escape.single()))
+	if err != nil || !pattern.single().isString() || !escape.single().isString() {
+		arguments.wrap(functionPrefix+"glob(", ")")
+		return
+	}
+	for _, n := range arguments {
+		n.text = ""
+	}
+	arguments[0].text = sqlconn.QuoteText(glob)
+}
+
+func unquote(n *node) string {
+	if !n.isString() {
+		return ""
+	}
+	return strings.ReplaceAll(n.text[1:len(n.text)-1], "''", "'")
+}
+
+// adopt converts a literal to a type, or has a parameter converted if its argument allows that. It reports whether v is now a literal of
+// that type.
+func (t *translator) adopt(v value, typ valueType) (isConverted bool) {
+	n := v.single()
+	if !typ.isEnforced {
+		return false
+	}
+	if _, isTyped := t.parameters[n.parameter]; n.parameter > 0 && !isTyped {
+		t.parameters[n.parameter] = parameter{valueType: typ.unlimited()}
+	}
+	literal := unquote(n)
+	switch isNumeric := typ.family == familyInteger || typ.family == familyFloat; {
+	case n.is("CURRENT_TIMESTAMP") && typ.family == familyTimestampTZ: // SQLite's has only seconds
+		n.text = "(now())"
+		return true
+	case n.is("CURRENT_DATE") && (typ.family == familyTimestampTZ || typ.family == familyDate):
+		n.text = currentDate
+		return true
+	case n.isString():
+	case n.isNumber() && (isNumeric || typ.family == familyDecimal):
+		literal = n.text
+	default:
+		return false
+	}
+	converted, err := typ.convert(literal)
+	if _, isFloat := converted.(float64); err == nil && !isFloat { // SQLite reads a float as it is written
+		n.text = literalOf(converted)
+	}
+	return err == nil
+}
+
+// coerce makes SQLite check and convert a value, as PostgreSQL does when it writes or casts it. column is empty for a cast.
+func (t *translator) coerce(v value, typ valueType, column string) {
+	n := v.single()
+	switch {
+	case !typ.isEnforced, n.is("NULL"), v.isChecked && v.valueType == typ, v.nodes.at(0).is(functionPrefix + "value"):
+		return
+	case t.uses[n.parameter] == 1:
+		t.parameters[n.parameter] = parameter{typ, cmp.Or(column, "a cast")}
+		return
+	case typ.family == familyInteger && (v.family == familyDecimal || v.family == familyFraction):
+		t.toDecimal(v)
+		v.nodes.wrap(functionPrefix+"round(", ")")
+	case t.adopt(v, typ):
+		return
+	}
+	v.nodes.wrap(functionPrefix+"value(", ", "+sqlconn.QuoteText(typ.String())+", "+sqlconn.QuoteText(column)+")")
+}
+
+// unify returns the type of an expression that yields one of the values. It converts those that have another type.
+func (t *translator) unify(values []value) valueType {
+	var common valueType
+	for _, v := range values {
+		if common.family == familyUnknown || numberRank[v.family] > numberRank[common.family] {
+			common = v.valueType
+		}
+	}
+	if common.family == familyFraction && !slices.ContainsFunc(values, value.isOfUnknownNumberType) {
+		common = anyDecimal
+	}
+	for _, v := range values {
+		switch {
+		case common.family == familyDecimal:
+			t.toDecimal(v)
+		case numberRank[common.family] == 0:
+			t.adopt(v, common.unlimited())
+		}
+	}
+	return common.unlimited()
+}
+
+// numberRank orders the types of numbers. PostgreSQL converts a lower one to a higher one.
+var numberRank = map[typeFamily]int{familyInteger: 1, familyFraction: 2, familyDecimal: 3, familyFloat: 4}
+
+// toDecimal makes a value the text of a decimal, unless it is one.
+func (t *translator) toDecimal(v value) {
+	if v.family != familyDecimal && !v.single().is("NULL") {
+		t.adopt(v, anyDecimal)
+		markAsDecimal(v.nodes)
+	}
+}
+
+// markAsDecimal makes SQLite compare and sort an expression like a decimal column.
+func markAsDecimal(ns nodes) value {
+	ns.wrap("CAST(", " AS "+decimalType+") COLLATE "+decimalCollation)
+	return value{nodes: ns, valueType: anyDecimal}
+}
+
+// oneOf translates an expression that yields one of the values, such as a CASE.
+func (t *translator) oneOf(ns nodes, values []value) value {
+	typ := t.unify(values)
+	if typ.family == familyDecimal {
+		return markAsDecimal(ns)
+	}
+	return value{nodes: ns, valueType: typ, dividesAsDecimal: slices.ContainsFunc(values, func(v value) bool { return v.dividesAsDecimal })}
+}
