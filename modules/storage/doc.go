@@ -7,7 +7,7 @@
 //   - [Transact] runs a function in a transaction, and [InTx] publishes events in a transaction from BeginTx.
 //   - [TransactAt] takes an isolation level.
 //   - [ExecOne] changes exactly one row, and saves round trips on PostgreSQL. [OneRow] does so for sqlc.
-//   - [Select] reads all rows of a query.
+//   - [Select] reads all rows of a query, and [Containing] makes the pattern of a search.
 //   - [AfterCommit] runs a function after the commit.
 //   - [UniqueKey] and [IsUnique] recognize a violated unique key.
 //   - [DB] tells the engine, and [SQL] returns its *sql.DB.
@@ -22,6 +22,6 @@
 // its own statements, and must close the rows that it opens. A deferred foreign key or a ROLLBACK clause can fail a whole transaction.
 // So in a module that uses either, each write has its own transaction and its own sync.
 //
-// The exact rules are in docs/reference/transactions.md, docs/reference/migrations.md and docs/reference/column-types.md. The workings
+// The exact rules are in docs/reference/transactions.md, docs/reference/migrations.md and docs/reference/engines.md. The workings
 // begin at modules/runtime/db/moduledb.
 package storage

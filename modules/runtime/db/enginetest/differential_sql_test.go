@@ -38,6 +38,7 @@ CREATE TABLE entries (
 	taxed   numeric(9, 2) GENERATED ALWAYS AS (amount * 1.19) STORED,
 	CHECK (amount + paid <> 0.3)
 );
+CREATE TABLE currencies (code char(3) PRIMARY KEY);
 CREATE VIEW totals AS SELECT account, sum(amount) AS total, count(*) AS n FROM entries GROUP BY account;
 INSERT INTO accounts (id, name, balance) VALUES (1, 'Özlem', 0.30), (2, 'Über Uns', 123456789012345678.91), (3, '100% a_b', 0.1), (4, 'C:\temp', 0);
 INSERT INTO entries (id, account, amount) VALUES (1, 1, 0.10), (2, 1, 0.25), (3, 1, -0.35), (4, 2, 1.005);`
@@ -50,6 +51,7 @@ var statementTemplates = []string{
 		ON CONFLICT (lower(name)) DO UPDATE SET balance = a.balance + excluded.balance / 3 RETURNING id, balance`,
 	`INSERT INTO entries VALUES ({id}, {id}, {decimal}, {decimal}) RETURNING *`,
 	`INSERT INTO entries (id, account, amount) SELECT id + 6, id, <decimal> FROM accounts WHERE id = {kept id} ON CONFLICT (id) DO NOTHING RETURNING *`,
+	`INSERT INTO currencies VALUES ({code}) ON CONFLICT DO NOTHING RETURNING trim(code)`,
 	`UPDATE accounts SET balance = balance + {decimal} WHERE id = {kept id} RETURNING balance, CAST(balance AS text)`,
 	`UPDATE accounts SET balance = balance - 0.10 WHERE balance - 0.10 >= <literal>`,
 	`UPDATE accounts SET balance = <decimal>, rate = {decimal} WHERE id = {kept id} RETURNING balance, rate`,

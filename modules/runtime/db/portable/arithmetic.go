@@ -17,7 +17,12 @@ var errDecimalOverflow = errors.New("a decimal has too many digits")
 
 // units returns d × 10^scale. scale must be at least that of d.
 func (d Decimal) units(scale int) *big.Int {
-	units, _ := new(big.Int).SetString("0"+d.digits, 10)
+	units := new(big.Int)
+	if small, err := strconv.ParseUint(d.digits, 10, 64); err == nil {
+		units.SetUint64(small)
+	} else {
+		units.SetString("0"+d.digits, 10)
+	}
 	if zeros := d.point - len(d.digits) + scale; zeros > 0 {
 		units.Mul(units, powerOfTen(zeros))
 	}

@@ -20,10 +20,11 @@ func FormatTime(t time.Time) (string, error) {
 
 // parseStoredTime parses only the exact form that FormatTime returns.
 func parseStoredTime(text string) (time.Time, bool) {
-	if len(text) != len(timeLayout) || text[len(text)-1] != 'Z' {
+	const day = len(time.DateOnly)
+	if len(text) != len(timeLayout) || text[day] != ' ' || text[len(text)-1] != 'Z' {
 		return time.Time{}, false
 	}
-	t, err := time.Parse(timeLayout, text)
+	t, err := time.Parse(time.RFC3339, text[:day]+"T"+text[day+1:]) // package time has a fast path for this layout
 	return t, err == nil
 }
 
@@ -35,6 +36,9 @@ var inputLayouts = [...]string{
 // ParseTime parses a time in any form that an SQLite database may contain. That includes the form of time.Time.String, which SQLite's
 // driver writes by default. A time without an offset is in UTC.
 func ParseTime(text string) (time.Time, bool) {
+	if t, ok := parseStoredTime(text); ok {
+		return t, true
+	}
 	if day := len(time.DateOnly); len(text) > day && text[day] == 'T' {
 		text = text[:day] + " " + text[day+1:]
 	}

@@ -1,6 +1,10 @@
 package portable
 
-import "slices"
+import (
+	"slices"
+
+	"holon/modules/runtime/db/sqlconn"
+)
 
 // definition translates a CREATE or ALTER statement, and returns the columns of a table or view. SQLite stores the translated text.
 func (t *translator) definition(ns nodes) []value {
@@ -34,7 +38,7 @@ type table struct {
 	declarations []nodes
 	// key has the names of the primary key's columns.
 	key []string
-	// checks are the expressions of the CHECK constraints, in their parentheses.
+	// checks are the conditions that each row must fulfill, in their parentheses.
 	checks nodes
 }
 
@@ -57,7 +61,11 @@ func (t *translator) tableDefinition(ns nodes) table {
 		tbl.declarations = append(tbl.declarations, item)
 	}
 	for i, column := range tbl.columns {
-		tbl.columns[i].isNeverNull = column.isNeverNull || slices.Contains(tbl.key, column.name)
+		if !column.isNeverNull && slices.Contains(tbl.key, column.name) { // SQLite would allow NULL in most primary keys
+			tbl.columns[i].isNeverNull = true
+			tbl.declarations[i].wrap("", " NOT NULL")
+			tbl.checks = append(tbl.checks, &node{text: "(typeof(" + sqlconn.QuoteName(column.name) + ") <> 'null')"})
+		}
 	}
 	for _, item := range items {
 		tbl.checks = append(tbl.checks, t.constraints(item, source{name, tbl.columns})...)

@@ -44,7 +44,7 @@ func TestApplyRulesNamesTheRowsAndChangesNothing(t *testing.T) {
 	_, plain := openFile(t, Module{}, `
 		CREATE TABLE a (id text PRIMARY KEY, n integer, price numeric(5, 2) UNIQUE, mail text CHECK (mail LIKE '%.COM'));
 		INSERT INTO a VALUES ('v', 1, 1.001, NULL), ('w', 'abc', 1, NULL), ('x', 1.5, 3, NULL),
-			('y', 3000000000, 1000, NULL), ('z', 1, 2.005, 'secret.com');
+			('y', 3000000000, 1000, NULL), ('z', 1, 2.005, 'secret.com'), (NULL, 1, 4, NULL);
 		CREATE TABLE b (x integer, y integer, name text, PRIMARY KEY (x, y)) WITHOUT ROWID;
 		CREATE UNIQUE INDEX b_by_name ON b (x, upper(name) DESC) WHERE y > 0;
 		INSERT INTO b VALUES (1, 1, 'ä'), (1, 2, 'Ä'), (1, 0, 'Ä'), (2, 1, 'Ä'), (2, 2, NULL), (2, 3, NULL);
@@ -59,6 +59,7 @@ func TestApplyRulesNamesTheRowsAndChangesNothing(t *testing.T) {
 		"the rows of a with id 'y' have a value of price that does not fit the type numeric(5,2)",
 		"the rows of a with id 'v' have values that break a unique key or a CHECK once they are rounded",
 		"the rows of a with id 'z' have values that fail CHECK (mail GLOB '*.COM')",
+		`the rows of a with id NULL have values that fail CHECK (typeof("id") <> 'null')`,
 		"the unique index b_by_name now has the same entry in the rows of b with (x, y) (1, 1), (1, 2);",
 		"rowid 1, 2, 3,", "20, … /* 5 more */ have",
 	} {

@@ -33,6 +33,9 @@ var anyDecimal = valueType{family: familyDecimal, isEnforced: true}
 // typeNamed returns the type with one of PostgreSQL's names, such as varchar(3), or with the name of its emulation.
 func typeNamed(name string) valueType {
 	declared := ParseColumnType(name)
+	if declared.Name == "char" || declared.Name == "character" { // SQLite checks its length, and does not pad it
+		return valueType{family: familyText, size: max(declared.Size, 1), isEnforced: true}
+	}
 	t := valueType{family: declared.family(), isEnforced: true}
 	switch t.family {
 	case familyText, familyDecimal:

@@ -1,6 +1,7 @@
 // Package sqlite is the engine that keeps a module's data in one SQLite file. Begin at [Engine], which wires the other types.
 //
-//   - Open: setup.go checks or creates the file, and migrate.go migrates it. file.go detects damage, and translates errors.
+//   - Open: setup.go checks or creates the file, migrate.go migrates it, and rules.go converts that of a portable module. file.go detects
+//     damage, and translates errors.
 //   - Writes: queue.go passes them to writer.go, which runs a batch of them in one transaction. transaction.go commits it. Between
 //     transactions, maintenance.go keeps the files small.
 //   - Copies: snapshot.go sees several files at one instant, for package backup. follower.go reads the pages that have changed, for the

@@ -1,5 +1,5 @@
 // Package unfit recognizes the errors with which a database refuses a value, such as a text that is too long for its column. It does not
-// check values itself.
+// check values itself: PostgreSQL does, and on SQLite package portable.
 package unfit
 
 import (

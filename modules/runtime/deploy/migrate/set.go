@@ -33,8 +33,8 @@ type Set struct {
 	// Location returns the path or address of the database, for error messages.
 	Location func() string
 	Progress *store.Progress
-	// IsPortable reports whether the module has asked for portable columns, with the line portable.Directive in a migration. SQLite
-	// and PostgreSQL then return the same Go values for a column.
+	// IsPortable reports whether the module has the line portable.Directive in a migration. SQLite then follows PostgreSQL's rules,
+	// and both return the same Go values for a column.
 	IsPortable func() bool
 	// ownTables returns the tables that the module's own migrations create.
 	ownTables func() []string
