@@ -26,7 +26,7 @@ type node struct {
 type nodes []*node
 
 const (
-	namePattern   = `(?:[A-Za-z_[:^ascii:]][\w$[:^ascii:]]*|"(?:[^"]|"")*"|` + "`[^`]*`)"
+	namePattern   = `(?:[A-Za-z_[:^ascii:]][\w$[:^ascii:]]*|"(?:[^"]|"")*"|\[[^\]]+\]|` + "`[^`]*`)"
 	numberPattern = `(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?`
 )
 
@@ -35,6 +35,7 @@ var (
 	compoundPattern = regexp.MustCompile(`^(?:` + numberPattern + `|[xX]'[^']*'|(?:` + namePattern + `\.)+(?:` + namePattern + `|\*)|[:@]\w+|` +
 		`->>?|\|\||[<>!=]=|<>|<<|>>)`)
 	nameStartPattern = regexp.MustCompile(`^` + namePattern)
+	namePartPattern  = regexp.MustCompile(namePattern + `|\*`)
 	wholeNumber      = regexp.MustCompile(`^-?` + numberPattern + `$`)
 )
 
@@ -101,10 +102,14 @@ func (n *node) isString() bool {
 
 // name returns the last two parts of a name such as main.notes.title, in lower case and without quotes.
 func (n *node) name() (qualifier, name string) {
-	for _, token := range sqlscan.Tokens(n.text) {
-		if token != "." {
-			qualifier = name
-			name = strings.ToLower(sqlscan.Name(token))
+	if n.isString() { // SQLite takes a string for a name where it expects one
+		return "", strings.ToLower(unquote(n))
+	}
+	for _, part := range namePartPattern.FindAllString(n.text, -1) {
+		qualifier = name
+		name = strings.ToLower(sqlscan.Name(part))
+		if part[0] == '[' {
+			name = name[1 : len(name)-1]
 		}
 	}
 	return qualifier, name

@@ -210,6 +210,7 @@ func (p *operandParser) call(start int) value {
 	switch {
 	case function.is("lower", "upper"):
 		function.text = functionPrefix + strings.ToLower(function.text)
+		v.isNeverNull = first.isNeverNull
 	case function.is(decimalFunctions...) && isExact:
 		p.adopt(first, anyDecimal)
 		function.text = functionPrefix + strings.ToLower(function.text)

@@ -22,6 +22,8 @@ func TestApplyRules(t *testing.T) {
 		CREATE INDEX by_shout ON people (shout);
 		CREATE VIEW total AS SELECT sum(amount) AS amount FROM people;
 		CREATE TABLE changes (n integer);
+		CREATE TABLE "Odd names" ([The ID] text PRIMARY KEY, 'a b' boolean, "Order" numeric(3, 1), untyped);
+		INSERT INTO "Odd names" VALUES ('a', 'yes', 1.25, 1);
 		CREATE VIRTUAL TABLE words USING fts5 (word);
 		INSERT INTO people (id, name, token, ok, raw, amount) VALUES
 			(3000000000, CAST('Özlem' AS blob), 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11', 'true', 'a\b', 0.1 + 0.2), (2, 'Xöö', NULL, 0, NULL, -0.3);
@@ -33,6 +35,7 @@ func TestApplyRules(t *testing.T) {
 	require.Equal(t, `'Özlem' a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11 1 X'615C62' 0.30 özlem ÖZLEM`,
 		valueOf(t, plain, "SELECT concat_ws(' ', quote(name), token, ok, quote(raw), amount, key, shout) FROM people WHERE id > 2"))
 	require.Equal(t, "2", valueOf(t, db, "SELECT id FROM people INDEXED BY by_name WHERE lower(name) = 'xöö' AND name NOT LIKE 'x%'"))
+	require.Equal(t, "1 1.3", valueOf(t, plain, `SELECT "a b" || ' ' || "order" FROM [odd names]`))
 	require.Equal(t, "0.00", valueOf(t, db, "SELECT amount FROM total"))
 	require.Equal(t, "0", valueOf(t, db, "SELECT count(*) FROM changes"), "the conversion fires no trigger")
 	valueOf(t, db, "UPDATE people SET ok = true WHERE id = 2 RETURNING id")
