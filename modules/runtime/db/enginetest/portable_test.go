@@ -248,7 +248,7 @@ func TestTypesThatOnlyPostgresHasAreRefused(t *testing.T) {
 
 	migrations["00002_b.sql"] = storagetest.Migration("CREATE TABLE b (name text);")
 	migrations["00003_c.sql"] = storagetest.Migration(`CREATE TABLE c (id bigserial PRIMARY KEY, price NUMERIC(20, 2), tags text[], n numeric);
-		ALTER TABLE a ADD COLUMN at timestamp(3) with time zone`)
+		ALTER TABLE a ADD COLUMN at timestamp with time zone`)
 	err := open()
 	require.ErrorContains(t, err, "00003_c.sql: column c.id has the type bigserial, which only PostgreSQL has: SQLite does not fill it")
 	require.ErrorContains(t, err, `declare it bigserial PRIMARY KEY in a migration with the line "-- +holon portable"`)

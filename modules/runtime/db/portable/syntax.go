@@ -32,7 +32,7 @@ const (
 
 var (
 	// compoundPattern matches the texts that package sqlscan splits into several tokens.
-	compoundPattern = regexp.MustCompile(`^(?:` + numberPattern + `|[xX]'[^']*'|(?:` + namePattern + `\.)+(?:` + namePattern + `|\*)|[:@]\w+|` +
+	compoundPattern = regexp.MustCompile(`^(?:` + numberPattern + `|[xX]'[^']*'|(?:` + namePattern + `\.)+(?:` + namePattern + `|\*)|[:@]\w+|\[[^\]]+\]|` +
 		`->>?|\|\||[<>!=]=|<>|<<|>>)`)
 	nameStartPattern = regexp.MustCompile(`^` + namePattern)
 	namePartPattern  = regexp.MustCompile(namePattern + `|\*`)

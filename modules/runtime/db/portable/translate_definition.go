@@ -96,7 +96,7 @@ func (t *translator) declaredColumn(table string, declaration nodes, isStrict bo
 		origin:      table + "." + declaration.nameAt(0),
 		valueType:   declared.ofColumn(isStrict || t.module.HasPostgresMigrations),
 		isChecked:   true,
-		isNeverNull: declaration.indexOfPair("NOT", "NULL") >= 0,
+		isNeverNull: declaration.indexOfPair("NOT", "NULL") >= 0 || declaration.has("AUTOINCREMENT"),
 		isGenerated: declaration.has("AS"),
 	}
 }
