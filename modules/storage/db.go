@@ -19,7 +19,8 @@ func (db *DB) Shared() bool { return (*moduledb.DB)(db).Shared() }
 // handlers get such a context, and so does the function passed to [Transact]. Any other statement commits by itself.
 //
 // BeginTx with any other context starts a transaction of the module, which is rolled back after 10 s without a statement. Use [InTx]
-// to publish events in it. On PostgreSQL it can lose a conflict with another transaction, and fail as Unavailable: prefer [Transact].
+// to publish events in it. On PostgreSQL it can lose a conflict with another transaction, and fail as Unavailable. Prefer [Transact], or
+// give the module PostgreSQL's own level with modules.Isolation(sql.LevelReadCommitted).
 //
 // Parameters are written $1, $2 or ?, on both engines. In a statement with $1, a ? is left alone, because it is also an operator of
 // PostgreSQL.

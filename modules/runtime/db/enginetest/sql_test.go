@@ -30,7 +30,6 @@ func TestSQL(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, storagetest.SQLFixture){
 			"statements by themselves": sqlAlone, "joins a write": sqlJoins, "savepoints": sqlSavepoints, "begin": sqlBegin,
 			"read-only": sqlReadOnly, "misuse": sqlMisuse, "cancelled": sqlCancelled, "large results": sqlLarge, "concurrent": sqlConcurrent,
-			"conflicts": sqlConflicts, "replayed arguments": sqlReplayedArguments,
 		} {
 			t.Run(name, func(t *testing.T) {
 				test(t, h)
@@ -316,44 +315,6 @@ func sqlConcurrent(t *testing.T, h storagetest.SQLFixture) {
 	h.Take(t)
 }
 
-// sqlConflicts has another transaction change a row that a transaction of Begin changes later.
-func sqlConflicts(t *testing.T, h storagetest.SQLFixture) {
-	if !h.Shared() {
-		t.Skip("a file has one writer")
-	}
-	ctx := t.Context()
-	const readA, readB = `SELECT body FROM notes WHERE id = 'a'`, `SELECT body FROM notes WHERE id = 'b'`
-	for _, c := range []struct {
-		what, reads string
-		joins, kept bool
-	}{
-		{what: "what it has seen is still true", reads: readB, kept: true},
-		{what: "it has seen the old row", reads: readA},
-		{what: "it may have announced an event", reads: readB, joins: true},
-	} {
-		storagetest.MustExec(t, ctx, h.SQL, `INSERT INTO notes VALUES ('a', ''), ('b', '')`)
-		tx, id := h.Begin(t, ctx), "c"
-		_, err := tx.ExecContext(ctx, `INSERT INTO notes VALUES ($1, $2)`, &id, sql.NullString{String: "new", Valid: true})
-		require.NoError(t, err)
-		require.NoError(t, tx.QueryRowContext(ctx, c.reads).Scan(&id)) // which changes the argument above
-		if c.joins {
-			require.NoError(t, storage.InTx(ctx, tx, func(context.Context) error { return nil }))
-		}
-		storagetest.MustExec(t, ctx, h.SQL, `UPDATE notes SET body = 'theirs' WHERE id = 'a'`)
-		_, err = tx.ExecContext(ctx, `UPDATE notes SET body = body || ', mine' WHERE id = 'a'`)
-		want := map[string]string{"a": "theirs, mine", "b": "", "c": "new"}
-		if c.kept {
-			require.NoError(t, errors.Join(err, tx.Commit()), c.what)
-		} else {
-			require.Equal(t, "storage_busy", status.From(err).Name(), c.what)
-			require.Equal(t, "storage_busy", status.From(tx.Commit()).Name(), c.what)
-			want = map[string]string{"a": "theirs", "b": ""}
-		}
-		require.Equal(t, want, h.All(t, ctx), c.what)
-		h.Take(t)
-	}
-}
-
 // TestSQLLimits has one write function at a time on the server too, so that a second one has to wait.
 func TestSQLLimits(t *testing.T) {
 	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
@@ -434,27 +395,6 @@ func TestUniqueKey(t *testing.T) {
 			require.Equal(t, want, storage.UniqueKey(fmt.Errorf("wrapped: %w", err)), "%v", err)
 		}
 	})
-}
-
-// shout is written as JSON in upper case, but only through a pointer.
-type shout int
-
-func (*shout) MarshalJSON() ([]byte, error) { return []byte(`"HEY"`), nil }
-
-func sqlReplayedArguments(t *testing.T, h storagetest.SQLFixture) {
-	if !h.Shared() {
-		t.Skip("a file has one writer")
-	}
-	ctx := t.Context()
-	require.NoError(t, storagetest.AddNote(ctx, h.SQL, "a"))
-	tx := h.Begin(t, ctx)
-	_, err := tx.ExecContext(ctx, `INSERT INTO notes VALUES ('b', $1::jsonb::text)`, new(shout))
-	require.NoError(t, err)
-	storagetest.MustExec(t, ctx, h.SQL, `UPDATE notes SET body = 'theirs' WHERE id = 'a'`)
-	storagetest.MustExec(t, ctx, tx, `DELETE FROM notes WHERE id = 'a'`)
-	require.NoError(t, tx.Commit())
-	require.Equal(t, map[string]string{"b": `"HEY"`}, h.All(t, ctx))
-	h.Take(t)
 }
 
 // database/sql locks a statement's connection for RowsAffected and Stmt.Close. A write that waits for the transaction must not have that

@@ -52,6 +52,8 @@ func (s sqlDriverAdapter) WasOpened() bool { return s.db.sql.opened.Load() }
 
 func (s sqlDriverAdapter) NotOpenError() error { return s.db.gate.NotOpenError() }
 
+func (s sqlDriverAdapter) DefaultLevel() sql.IsolationLevel { return s.db.gate.Isolation }
+
 func (s sqlDriverAdapter) TranslateError(err error) error { return s.db.engine.TranslateError(err) }
 
 func (s sqlDriverAdapter) RetryConflicts(ctx context.Context, work func() error) error {

@@ -74,6 +74,12 @@ func KindOf(err error) Kind {
 	return Other
 }
 
+// IsSerializationFailure reports whether err is a [Conflict] that only a level above READ COMMITTED has. A deadlock is none.
+func IsSerializationFailure(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && e.Code == "40001"
+}
+
 // IsConnectionLost reports whether err means that a connection of this package broke or could not be established.
 func IsConnectionLost(err error) bool {
 	if _, ok := errors.AsType[*pgdriver.ConnectError](err); ok {

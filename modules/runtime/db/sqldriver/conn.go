@@ -17,7 +17,7 @@ import (
 // transaction is the implementation behind a sql.Tx. There are three kinds:
 //   - nestedTx is a savepoint in an outer transaction.
 //   - topLevelTx is a top-level transaction.
-//   - replayingTx is a top-level transaction that retries its statements after a serialization conflict.
+//   - postgresTx is a top-level transaction on PostgreSQL, which can lose a conflict.
 type transaction interface {
 	driver.Tx
 	execute(context.Context, *statementCall) error

@@ -10,7 +10,7 @@
 //     sets a savepoint there.
 //   - Any other statement becomes one read or one write of the store. Its keywords decide which (statement.go).
 //   - Outside of a write function, BeginTx starts a transaction that stays open until Commit or Rollback (toplevel.go). On PostgreSQL, its
-//     statements are replayed after a conflict (replay.go).
+//     first statement is repeated after a conflict (conflict.go).
 //   - On PostgreSQL, the statements of a sql.Conn take the same routes, but all reach one server session (session.go).
 //
 // A query reads its result into memory, or streams it if it is large (rows.go). docs/reference/transactions.md has the rules for results,

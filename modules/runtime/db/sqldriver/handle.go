@@ -10,6 +10,8 @@ import (
 	"log/slog"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/sqlscan"
 	"holon/modules/runtime/db/writeflag"
@@ -32,6 +34,8 @@ type Store interface {
 	ReadOnce(ctx context.Context, fn func(Pool) error) error
 	// RetryConflicts calls work, and retries it after a pause while it fails with a conflict. It may be called only on PostgreSQL.
 	RetryConflicts(ctx context.Context, work func() error) error
+	// DefaultLevel returns the isolation level of the transactions that request none.
+	DefaultLevel() sql.IsolationLevel
 	// TranslateError converts a database error to the error that callers should see.
 	TranslateError(error) error
 	// WasOpened reports whether the database has ever been open. NotOpenError returns the error for a call that is made while the
@@ -86,6 +90,8 @@ type Handle struct {
 	module     string
 	isPostgres bool
 	log        *slog.Logger
+	// conflictWarning limits how often the remedy for conflicts is logged.
+	conflictWarning rate.Sometimes
 
 	parsed      parseCache
 	streamSlots chan struct{}
@@ -102,6 +108,7 @@ func New(store Store, module string, isPostgres bool, log *slog.Logger) *Handle 
 		Timeouts: Timeouts{Wait: 5 * time.Second, Idle: 10 * time.Second},
 		store:    store, module: module, isPostgres: isPostgres, log: log, streamSlots: make(chan struct{}, maxStreams),
 	}
+	h.conflictWarning.Interval = time.Minute
 	h.stopCtx, h.stop = context.WithCancel(context.Background())
 	h.DB = sql.OpenDB(h)
 	h.DB.SetMaxIdleConns(64) // a connection takes only a few bytes

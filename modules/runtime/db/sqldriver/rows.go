@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"math"
-	"reflect"
 	"slices"
 	"sync"
 )
@@ -96,11 +95,6 @@ func (r *rows) Next(into []driver.Value) error {
 	return nil
 }
 
-// equal reports whether two completely buffered results have the same rows.
-func (r *rows) equal(other *rows) bool {
-	return r.bufferedRows == other.bufferedRows && reflect.DeepEqual(r.values, other.values)
-}
-
 // Close discards the rows that are not buffered yet.
 func (r *rows) Close() error {
 	if r.source == nil {
@@ -109,6 +103,9 @@ func (r *rows) Close() error {
 	err := r.source.Close()
 	if r.source = nil; r.endStream != nil {
 		err = cmp.Or(r.endStream(), err)
+	}
+	if err != nil && r.translateError != nil {
+		return r.translateError(err)
 	}
 	return err
 }

@@ -252,9 +252,7 @@ func parseSavepoint(tokens []string) (_ statementKind, name string) {
 // statementCall is a statement with its arguments and, after it has run, its result.
 type statementCall struct {
 	statement
-	// values are the context values of a statement that may be replayed, and so may need its tenant again.
-	values string
-	args   []any
+	args []any
 	// wantsRows is true for a query, and false for an Exec. mayStream lets a transaction read a large result on demand.
 	wantsRows, mayStream bool
 	// errNotOneRow is nil unless the statement must change exactly one row.

@@ -43,10 +43,9 @@ type topLevelTx struct {
 
 // begin starts a top-level transaction, for a caller whose context carries none.
 func (h *Handle) begin(ctx context.Context, o sql.TxOptions) (transaction, error) {
-	begin := func() (*topLevelTx, error) { return h.beginTopLevelTx(ctx, o) }
-	t, err := begin()
+	t, err := h.beginTopLevelTx(ctx, o)
 	if h.isPostgres {
-		return &replayingTx{topLevelTx: t, begin: begin, ctx: ctx}, err
+		return &postgresTx{topLevelTx: t, ctx: ctx, options: o}, err
 	}
 	return t, err
 }

@@ -142,7 +142,7 @@ func (c lockContest) requireOnlyConflicts(t *testing.T, commits int, failures []
 		require.NotEmpty(t, failures)
 	}
 	for _, err := range failures {
-		require.ErrorContains(t, err, "READ COMMITTED")
+		require.ErrorContains(t, err, "modules.Isolation(sql.LevelReadCommitted)")
 		require.Equal(t, status.Unavailable, status.CodeOf(err))
 		require.Equal(t, "storage_busy", status.From(err).Reason)
 	}

@@ -84,7 +84,7 @@ func (c *catalogFacts) read(ctx context.Context, s *Session) error {
 	if err != nil {
 		return err
 	}
-	found := scanner.effects & (changesState | takesLock | takesSessionLock | hidesWrites | hasSideEffects)
+	found := scanner.effects & (changesState | takesSessionLock | hidesWrites | hasSideEffects)
 	if found&changesSession != 0 {
 		found |= runsUnseenCode
 	}

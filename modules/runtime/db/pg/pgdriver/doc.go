@@ -30,10 +30,9 @@
 // # Keeping callers apart
 //
 // The driver works out each statement's effects beyond its rows (effects.go). It reads them from the text, and asks the catalog about the
-// tables and functions that the text names (catalog.go). When in doubt, it assumes an effect. The effects decide four things:
+// tables and functions that the text names (catalog.go). When in doubt, it assumes an effect. The effects decide three things:
 //   - After a statement that may change settings, holon's own statements get the module's role and search path back. If a change may
 //     outlast the transaction, the session is cleaned at its end (session_state.go).
-//   - A transaction that may hold a lock is not replayed ([Session.MayHoldLock]).
 //   - A query joins a batch of reads only if it can run a second time unnoticed.
 //   - A query that calls a volatile function which catches errors runs as a write. Other queries are first tried read-only.
 //

@@ -16,8 +16,6 @@ const (
 	changesSettings effects = 1 << iota
 	// changesSession means that a setting, a role, a lock, a cursor or a temporary table may outlast the transaction.
 	changesSession
-	// takesLock means that the statement may request a lock explicitly.
-	takesLock
 	// hidesWrites means that the statement calls a function that may write, and may catch the error of a read-only transaction.
 	hidesWrites
 	// hasSideEffects means that even a read-only transaction may not prevent all effects, as of pg_notify or dblink_exec.
@@ -36,7 +34,7 @@ const (
 	takesSessionLock
 
 	changesState        = changesSettings | changesSession
-	effectsOfUnseenCode = changesSession | takesLock | runsUnseenCode
+	effectsOfUnseenCode = changesSession | runsUnseenCode
 )
 
 // effectsByWord lists PostgreSQL's keywords, functions and settings that have effects.
@@ -70,7 +68,7 @@ func scanEffects(text string) (effects, sqlNames) {
 	var s effectScanner
 	s.scan(text)
 	if s.effects&changesState == 0 {
-		s.effects &= takesLock
+		s.effects = 0
 	}
 	return s.effects, s.names()
 }
@@ -95,9 +93,7 @@ func (s *effectScanner) scan(text string) {
 		case is(word, "TEMP", "TEMPORARY", "pg_temp") && is(previous, "CREATE", "GLOBAL", "LOCAL", "REPLACE", "INTO", "TABLE", "EXISTS"):
 			s.effects |= changesSession | createsTempTable
 		case sqlscan.IsSessionLock(word):
-			s.effects |= changesSession | takesSessionLock | takesLock
-		case sqlscan.IsTransactionLock(previous, word):
-			s.effects |= takesLock
+			s.effects |= changesSession | takesSessionLock
 		case token == "(":
 			s.called = append(s.called, previous)
 		}
@@ -124,13 +120,13 @@ func (s *effectScanner) effectsOfCommand(first, rest string) effects {
 	switch is := sqlscan.IsOneOf; {
 	case is(first, "SET") && is(sqlscan.FirstToken(rest), "LOCAL", "TRANSACTION", "CONSTRAINTS"):
 		return changesSettings
-	case is(first, "LOCK"):
-		return takesLock
 	case is(first, "DO", "CALL", "EXECUTE"):
 		return effectsOfUnseenCode
 	case is(first, "SET", "RESET", "DISCARD", "LISTEN", "PREPARE", "LOAD"):
 		return changesSession
-	case s.readsDefinitions, kindByKeyword[strings.ToUpper(first)] != kindOther, is(first, ";", "SAVEPOINT", "RELEASE", "ROLLBACK", "SHOW", "NOTIFY"):
+	case s.readsDefinitions, kindByKeyword[strings.ToUpper(first)] != kindOther:
+		return 0
+	case is(first, ";", "SAVEPOINT", "RELEASE", "ROLLBACK", "SHOW", "NOTIFY", "LOCK"):
 		return 0
 	}
 	return changesSession // the catalog is not asked about other commands

@@ -92,7 +92,7 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 	if !s.pool.config.Dedicated {
 		e, _ = scanEffects(text)
 		if hasSeveralStatements(text) { // the catalog is not asked about the statements of a script
-			e |= changesSession | takesLock
+			e |= changesSession
 		}
 	}
 	id := s.identityFor(ctx, text)

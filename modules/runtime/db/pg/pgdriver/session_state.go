@@ -44,7 +44,6 @@ func (s *sessionState) isChanged() bool { return s.effects&changesSession != 0 }
 // forgetTransaction is called between two transactions, and forgets the changes that have ended with the first.
 func (s *sessionState) forgetTransaction() {
 	s.scans = scanSwitch{}
-	s.effects &^= takesLock
 	if !s.isChanged() {
 		s.effects = 0
 	}

@@ -108,9 +108,6 @@ func (s *Session) Begin(o TxOptions) {
 	s.confirmed = false
 }
 
-// MayHoldLock reports whether a statement of the transaction may have requested a lock, also in a function or a trigger.
-func (s *Session) MayHoldLock() bool { return s.conn != nil && s.conn.state.effects&takesLock != 0 }
-
 // newAdvisoryLockKey returns a random, non-zero key for a PostgreSQL advisory lock.
 func newAdvisoryLockKey() int64 { return rand.Int64() | 1 }
 
