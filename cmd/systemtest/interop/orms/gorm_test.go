@@ -85,7 +85,7 @@ func TestGORMTransactions(t *testing.T) {
 }
 
 // TestGORMConcurrentWrites checks that concurrent writes succeed without retries by the caller. GORM wraps each write in a BeginTx
-// transaction, and on PostgreSQL these transactions conflict.
+// transaction, and on PostgreSQL these would conflict without the module's modules.Isolation.
 func TestGORMConcurrentWrites(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, l *library) {
 		db := l.gorm.WithContext(t.Context())

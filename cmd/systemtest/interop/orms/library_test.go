@@ -88,7 +88,7 @@ func onBothEngines(t *testing.T, test func(*testing.T, *library)) {
 			t.Parallel()
 			l := &library{}
 			l.node = modulestest.Start(t, mode, []modules.Module{modules.New(contract.Contract{Module: "library", Topics: []contract.AnyTopic{joinedTopic}},
-				modules.Database(migrations),
+				modules.Database(migrations), modules.Isolation(sql.LevelReadCommitted),
 				newGORM, newSQLX, fx.Invoke(l.populate),
 				modules.Subscribe(greetingSubscriber, modules.On(joinedTopic, l.greet)))})
 			test(t, l)
