@@ -15,7 +15,7 @@ import (
 )
 
 // Database gives the module a database of its own. migrations holds its goose migrations, at its root or in a folder named migrations,
-// as //go:embed leaves them. It is nil for a module without tables.
+// as //go:embed leaves them. It is nil for a module without tables. A file that would be skipped or misread stops the start.
 //
 // The module's constructors can then take a *sql.DB, an *events.Outbox and an *idempotency.Store. A transaction's function
 // may run more than once, and must change nothing outside the database.

@@ -96,7 +96,7 @@ var grantsTableChanges = []grantsChange{
 	{name: "add a foundation's table without a policy", onlyOn: grantsOnPostgres, unsafe: "budget:policies", isRefused: true,
 		migrations: inBudget("CREATE TABLE patrons (foundation text NOT NULL, name text NOT NULL);")},
 
-	{name: "squash the migrations", squashesBudget: true, unsafe: "budget:00001_funds.sql"},
+	{name: "squash the migrations", squashesBudget: true, unsafe: "budget:00001_funds.sql", isRefused: true},
 	{name: "reuse a number after squashing", squashesBudget: true,
 		unsafe: "budget:00001_funds.sql budget:00002_note.sql", isRefused: true,
 		migrations: migrationFiles{"budget/00002_note.sql": addDonorNote}},

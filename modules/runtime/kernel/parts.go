@@ -192,6 +192,9 @@ func migrationFiles(migrations fs.FS) (fs.FS, error) {
 	if migrations == nil {
 		return embed.FS{}, nil
 	}
+	if migrations == (embed.FS{}) {
+		return nil, errors.New(`its embed.FS is empty: put "//go:embed migrations" above the variable, or pass nil for no tables`)
+	}
 	if info, err := fs.Stat(migrations, "migrations"); err == nil && info.IsDir() {
 		return fs.Sub(migrations, "migrations")
 	}

@@ -23,6 +23,8 @@
 //     Package callhash computes each hash of a call that a release has stored.
 //   - A record in holon_release that 0.5 has saved. It lacks the details of the declarations, and only the binary of a release can compute
 //     that release's new ID: HasDetails and keepEarlierID in package release. The next start saves today's form, but keeps the old IDs.
+//   - A digest in holon_migrations that 0.6 or an earlier release has saved, which covers a migration's whole text: MayBeAlike in package
+//     migrate.
 //   - A removal of a node without its authority, and two authorities with one name: authority.go and bundle.go in package trust.
 //   - A node that has joined without saving its -m flag: cmd/internal/node/credentials/node_name.go.
 //   - Backups of 0.3 and earlier, which have no topology: modules/runtime/backup and cmd/internal/backup.

@@ -2,6 +2,7 @@ package data
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/deploy/migrate"
 	"holon/modules/runtime/deploy/release"
 )
 
@@ -79,6 +81,9 @@ func (check *checkCommand) run() error {
 
 // cannotCheck keeps the exit code 1 for a change that is not safe.
 func cannotCheck(err error) error {
+	if errors.Is(err, migrate.ErrBadFiles) {
+		return err
+	}
 	message, code := exit.MessageAndCode(err)
 	if code != exit.Failed && code != exit.Corrupt {
 		return err

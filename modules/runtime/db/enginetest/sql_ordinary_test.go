@@ -252,7 +252,7 @@ func TestBadWriteSparesItsNeighbours(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := storagetest.Params(t.TempDir())
-			p.Migrations.(fstest.MapFS)["00002_more.sql"] = storagetest.Migration(c.schema)
+			storagetest.AddMigration(p, "00002_more.sql", c.schema)
 			h := storagetest.OpenSQLFixture(t, p)
 			bad := func(ctx context.Context, _ *storagetest.Notes) error { return storagetest.TryAll(ctx, h.SQL, c.write) }
 			errs := h.WriteTogether(t, storagetest.Inserting("a", ""), bad, storagetest.Inserting("b", ""))

@@ -107,8 +107,8 @@ const (
 	phaseClosed
 )
 
-// New returns a database that is not open yet, and touches no file. It fails if a parameter is missing, if [store.IsModule] rejects the
-// module's name, or if the module's metrics are already registered.
+// New returns a database that is not open yet, and touches no data. It fails if a parameter is missing, if [store.IsModule] rejects the
+// module's name, if [migrate.CheckFiles] rejects its migrations, or if the module's metrics are already registered.
 func New(p Params) (*DB, error) {
 	switch {
 	case !store.IsModule(p.Module):
@@ -124,6 +124,9 @@ func New(p Params) (*DB, error) {
 		if _, err := p.Server.Schema(p.Module); err != nil {
 			return nil, fmt.Errorf("storage of %s: %w", p.Module, err)
 		}
+	}
+	if err := migrate.CheckFiles(p.Migrations); err != nil {
+		return nil, fmt.Errorf("storage of %s: %w", p.Module, err)
 	}
 	d := newDB(p)
 	if p.Metrics == nil {
@@ -268,7 +271,6 @@ func (d *DB) start(ctx context.Context) error {
 	if err := migrate.CheckNoHandoverSkipped(ctx, d.Unopened(d.module)); err != nil {
 		return err
 	}
-	d.parts.Migrations.WarnAboutFiles()
 	d.parts.Migrations.WarnAboutReservedNames()
 	return d.parts.Migrations.ExplainTableNameCollision(d.engine.Start(ctx, d.bindings))
 }

@@ -31,7 +31,7 @@ func TestBytewiseColumns(t *testing.T) {
 	var log strings.Builder
 	collatedAfterStart := func(address string) string {
 		p := storagetest.PostgresParams(t, address)
-		p.Migrations.(fstest.MapFS)["bytewise.txt"] = &fstest.MapFile{Data: []byte("# notes.body\nnotes.id\ntags # all of it\nnotes.gone\n")}
+		p.Migrations.(fstest.MapFS)["bytewise.txt"] = &fstest.MapFile{Data: []byte("# notes.body\nnotes.id\ntags # all of it\nnotes.tag\n")}
 		p.Log = slog.New(slog.NewTextHandler(&log, nil))
 		s := storagetest.NewStore(t, p)
 		require.NoError(t, s.Open(t.Context()))
@@ -44,7 +44,7 @@ func TestBytewiseColumns(t *testing.T) {
 	do(bytewise, `CREATE DATABASE english TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en-US'`)
 	english := bytewise[:strings.LastIndexByte(bytewise, '/')] + "/english"
 	require.Equal(t, "notes.id tags.note tags.tag", collatedAfterStart(english))
-	require.Contains(t, log.String(), "names=[notes.gone]")
+	require.Contains(t, log.String(), "names=[notes.tag]")
 	do(english, `ALTER TABLE "order".notes ALTER id TYPE text COLLATE "default"`) // as a dump of the first database has it
 	require.Equal(t, "notes.id tags.note tags.tag", collatedAfterStart(english))
 }

@@ -111,10 +111,11 @@ func (m *migrator) migrateComponent(ctx context.Context, p migrate.Component) er
 			return m.lock.runLocked(ctx, m.pool, func(ctx context.Context) error { return m.migrateExcludingOlderReleases(ctx, h) })
 		})
 		if err != nil {
+			_ = m.schema.migrations.RecordApplied(ctx, m.pool, h) // the migrations before the failed one stay; err is more useful
 			return err
 		}
 	}
-	return m.schema.migrations.WarnAboutEditedMigrations(ctx, m.pool, h)
+	return m.schema.migrations.RecordApplied(ctx, m.pool, h)
 }
 
 // hasMigrationWork reports whether there is migration work to do for h, and writes nothing. Usually that is a pending migration. It can

@@ -110,16 +110,12 @@ func (m *migrator) warnAboutKeysAcrossSchemas(ctx context.Context) {
 	}
 }
 
-// bytewiseFile is an optional file beside the migrations. It lists the text columns that must sort by their bytes, as they do on
-// SQLite. Each line has TABLE.COLUMN, or TABLE for all columns of a table. # begins a comment.
-const bytewiseFile = "bytewise.txt"
-
 // applyBytewiseCollation makes the text columns listed in the file bytewise.txt sort by bytes, as they do on SQLite. It gives them the
 // collation "C", unless the database sorts by bytes anyway.
 //
 // It runs at every start, and not once as a migration, because a dump may be restored into a database with another collation.
 func (m *migrator) applyBytewiseCollation(ctx context.Context, p migrate.Component) error {
-	list, err := fs.ReadFile(p.Migrations, bytewiseFile)
+	list, err := fs.ReadFile(p.Migrations, migrate.BytewiseFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -129,23 +125,22 @@ func (m *migrator) applyBytewiseCollation(ctx context.Context, p migrate.Compone
 	if err := postgres.CheckCollation(ctx, m.pool); !errors.Is(err, postgres.ErrCollation) {
 		return err
 	}
-	var names []string
-	for line := range strings.Lines(string(list)) {
-		line, _, _ = strings.Cut(line, "#")
-		names = append(names, strings.Fields(line)...)
-	}
-	changes, unknown, err := m.schema.collationChanges(ctx, m.pool, names)
+	changes, unknown, err := m.schema.collationChanges(ctx, m.pool, migrate.BytewiseEntries(string(list)))
 	if err != nil {
 		return fmt.Errorf("read the collations of columns: %w", err)
 	}
 	if len(unknown) > 0 { // a later release may have dropped them
-		m.log.Warn(bytewiseFile+" names tables or text columns that the schema does not have", "part", p.Name, "names", unknown)
+		m.log.Warn(migrate.BytewiseFile+" names tables or text columns that the schema does not have", "part", p.Name, "names", unknown)
 	}
 	// Alter one table at a time, so that nodes which start at once cannot deadlock. Repeating the statement is harmless.
 	for _, table := range slices.Sorted(maps.Keys(changes)) {
 		m.progress.SetStep("changing the collation of table "+table, 0)
 		statement := "ALTER TABLE " + sqlconn.QuoteName(m.schema.name) + "." + sqlconn.QuoteName(table) + " " + strings.Join(changes[table], ", ")
-		if err := m.retryWhileBlocked(ctx, bytewiseFile, func() error { _, err := m.pool.ExecContext(ctx, statement); return err }); err != nil {
+		alter := func() error {
+			_, err := m.pool.ExecContext(ctx, statement)
+			return err
+		}
+		if err := m.retryWhileBlocked(ctx, migrate.BytewiseFile, alter); err != nil {
 			return fmt.Errorf("the database sorts text by a language, so the owner of table %s must run %s: %w", table, statement, err)
 		}
 	}

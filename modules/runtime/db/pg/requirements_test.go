@@ -1,10 +1,7 @@
 package pg_test
 
 import (
-	"bytes"
 	"context"
-	"log/slog"
-	"maps"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -99,32 +96,19 @@ func TestBreakingMigrationThatFailsOnAServer(t *testing.T) {
 	require.ErrorContains(t, storagetest.NewStore(t, serverRelease(t, p, "0.2.0", breaking+"DROP TABLE nothing_like_this")).Open(t.Context()), "nothing_like_this")
 	require.Equal(t, "order", queryValue(t, p, "SELECT module FROM holon_store"))
 	storagetest.OpenAndClose(t, serverRelease(t, p, "0.1.0"))
-	misspelt := serverRelease(t, p, "0.2.0", "-- +holon breaks old releases\nDROP TABLE tags")
-	require.ErrorContains(t, storagetest.NewStore(t, misspelt).Open(t.Context()), "unknown line")
 }
 
-// TestMigrationThatTheServerLacks checks that such a migration is logged, and runs once it is added to the postgres folder, even after
-// later ones.
+// TestMigrationThatTheServerLacks checks that such a migration runs once it is added to the postgres folder, even after later ones.
 func TestMigrationThatTheServerLacks(t *testing.T) {
 	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		t.Helper()
-		files := maps.Clone(storagetest.Schema)
-		files["00002_colour.sql"] = storagetest.Migration("ALTER TABLE notes ADD COLUMN colour text")
-		files["00003_size.sql"] = storagetest.Migration("ALTER TABLE notes ADD COLUMN size integer")
-		files["postgres/00003_other_name.sql"] = files["00003_size.sql"]
-		var log bytes.Buffer
-		p.Migrations, p.Log = files, slog.New(slog.NewTextHandler(&log, nil))
+		storagetest.AddMigration(p, "00003_size.sql", "ALTER TABLE notes ADD COLUMN size integer")
 		storagetest.OpenAndClose(t, p)
-		require.Contains(t, log.String(), "00002_colour.sql")
-		require.NotContains(t, log.String(), "00003_")
-
-		log.Reset()
-		files["postgres/00002_colour.sql"] = files["00002_colour.sql"]
+		storagetest.AddMigration(p, "00002_colour.sql", "ALTER TABLE notes ADD COLUMN colour text")
 		require.NoError(t, storagetest.OpenStore(t, p).Write(t.Context(), func(ctx context.Context, q *storagetest.Notes) error {
 			_, err := q.DB.ExecContext(ctx, "UPDATE notes SET colour = 'red', size = 1")
 			return err
 		}))
-		require.NotContains(t, log.String(), "00002_")
 	})
 }
 

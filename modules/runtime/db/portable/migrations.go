@@ -36,17 +36,19 @@ func directivesOf(migration string) (lines []string) {
 	return lines
 }
 
-// ParseDirectives reads the "-- +holon" comment lines of a migration. breaksOlderReleases is true if one of them is
-// [BreakingDirective], in any spacing or case. unknown lists the lines that are not valid.
-func ParseDirectives(migration string) (breaksOlderReleases bool, unknown []string) {
-	for _, line := range directivesOf(migration) {
-		if normalize(line) == normalize(BreakingDirective) {
-			breaksOlderReleases = true
-		} else if !hasPortableDirective(line) && !KeepsOlderReleases(line) {
-			unknown = append(unknown, strings.TrimSpace(line))
-		}
-	}
-	return breaksOlderReleases, unknown
+// IsDirective reports whether a line is one of the three directives, in a spelling that holon obeys.
+func IsDirective(line string) bool {
+	return hasPortableDirective(line) || BreaksOlderReleases(line) || KeepsOlderReleases(line)
+}
+
+// WithoutDirective returns a migration without the line [Directive].
+func WithoutDirective(migration string) string {
+	return strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(migration)), hasPortableDirective), "")
+}
+
+// BreaksOlderReleases reports whether a migration has the line [BreakingDirective], in any spacing or case.
+func BreaksOlderReleases(migration string) bool {
+	return slices.ContainsFunc(directivesOf(migration), func(line string) bool { return normalize(line) == normalize(BreakingDirective) })
 }
 
 // KeepsOlderReleases reports whether a migration has the line [KeepingDirective], in any spacing or case.

@@ -59,7 +59,7 @@ func (m *migrator) migrate(ctx context.Context) error {
 		if _, err := m.pool.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS holon_migrations (`+migrate.DigestColumns+`)`); err != nil {
 			return fmt.Errorf("make the table of migrations: %w", err)
 		}
-		if err := m.migrations.WarnAboutEditedMigrations(ctx, m.pool, h); err != nil {
+		if err := m.migrations.RecordApplied(ctx, m.pool, h); err != nil {
 			return err
 		}
 	}
@@ -87,6 +87,7 @@ func (m *migrator) applyAllPending(ctx context.Context, histories []migrate.Hist
 	return m.withPortableRules(ctx, len(ownPending) > 0, func() error {
 		for _, h := range histories {
 			if err := m.applyPendingMigrations(ctx, h); err != nil {
+				_ = m.migrations.RecordApplied(ctx, m.pool, h) // the migrations before the failed one stay; err is more useful
 				return fmt.Errorf("migrate %s: %w", h.Name, err)
 			}
 		}

@@ -26,6 +26,13 @@ func Migration(up string) *fstest.MapFile {
 	return &fstest.MapFile{Data: []byte("-- +goose Up\n-- +goose StatementBegin\n" + up + "\n-- +goose StatementEnd\n")}
 }
 
+// AddMigration adds a migration for both engines to the files of [Params].
+func AddMigration(p moduledb.Params, name, up string) {
+	files := p.Migrations.(fstest.MapFS)
+	files[name] = Migration(up)
+	files["postgres/"+name] = files[name]
+}
+
 func Params(dir string) moduledb.Params {
 	return moduledb.Params{
 		Module: "order", Dir: dir, Node: "test-node", Migrations: maps.Clone(Schema), Log: slog.New(slog.DiscardHandler),

@@ -117,10 +117,9 @@ func linesBeforeMistake(ctx context.Context, pool *sql.DB, statements []string, 
 // remedies adds advice to unhelpful migration errors. Each entry has a pattern for the error's text, and the advice for the
 // migration's author. The first match wins.
 var remedies = [...][2]string{
-	{`(?s)duplicate migration version.*\.down\.sql`, `holon reads goose's format: remove the .down.sql files, and begin each other file with the line "-- +goose Up"`},
-	{`duplicate migration version`, "give the file that has not run a higher number than all others"},
 	{`unexpected state 0|must start with '-- \+goose Up'`, `put the line "-- +goose Up" before the first statement`},
-	{`unterminated|incomplete input|unrecognized token: "'|at end of input|missing semicolon`, `a statement ends at the first line that ends with ";": ` +
+	{`missing semicolon`, `end the statement with ";", and let no /* comment */ follow the last one`},
+	{`unterminated|incomplete input|unrecognized token: "'|at end of input`, `a statement ends at the first line that ends with ";": ` +
 		`put a function, trigger or text with such lines between the lines "-- +goose StatementBegin" and "-- +goose StatementEnd"`},
 	{`would be affected by row-level security`, `a migration must see all rows: begin it with "ALTER TABLE … NO FORCE ROW LEVEL SECURITY", ` +
 		`and force that again at its end; or, to work on the rows of one tenant, begin it with "SET LOCAL row_security = on"`},

@@ -45,7 +45,7 @@ func TestPartJoinsAFileThatIsThere(t *testing.T) {
 func TestModuleBuildsOnItsParts(t *testing.T) {
 	t.Parallel()
 	p := storagetest.Params(t.TempDir())
-	p.Migrations.(fstest.MapFS)["00002_board.sql"] = storagetest.Migration("INSERT INTO boards (name) VALUES ('notes')")
+	storagetest.AddMigration(p, "00002_board.sql", "INSERT INTO boards (name) VALUES ('notes')")
 	_, err := openWith(t, p, "pins", pins())
 	require.NoError(t, err)
 }

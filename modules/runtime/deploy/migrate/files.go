@@ -5,12 +5,26 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
+	"strings"
 
 	"github.com/pressly/goose/v3"
 )
 
 // postgresFolder is the subfolder with the PostgreSQL versions of the migrations, for modules whose SQL differs between the engines.
 const postgresFolder = "postgres"
+
+// BytewiseFile is an optional file beside the migrations. It lists the text columns that must sort by their bytes, as they do on
+// SQLite. Each line has TABLE.COLUMN, or TABLE for all columns of a table. # begins a comment.
+const BytewiseFile = "bytewise.txt"
+
+// BytewiseEntries returns the tables and columns in the text of a [BytewiseFile].
+func BytewiseEntries(list string) (entries []string) {
+	for line := range strings.Lines(list) {
+		line, _, _ = strings.Cut(line, "#")
+		entries = append(entries, strings.Fields(line)...)
+	}
+	return entries
+}
 
 func HasPostgresFolder(migrations fs.FS) bool {
 	_, err := fs.Stat(migrations, postgresFolder)

@@ -2,9 +2,6 @@ package migrate_test
 
 import (
 	"maps"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -26,42 +23,11 @@ func withFiles(p moduledb.Params, files map[string]string) moduledb.Params {
 
 const deleteBook = "-- +goose Up\nDELETE FROM books WHERE id = 1;\n"
 
-func TestFilesThatNeverRunAreNamed(t *testing.T) {
-	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
-		files := map[string]string{}
-		for _, name := range []string{"00002-add.sql", "00002.sql", "V2__add.sql", "0000_add.sql", "2026-03-01_add.sql", "00002_add.SQL", "add.sql",
-			"00002_add.sql.txt", "more/00002_add.sql"} {
-			files[name] = "-- +holon breaks older releases\n-- +holon nonsense\n" + deleteBook
-		}
-		log, text := storagetest.BufferLogger()
-		p.Log = log
-		requireBooks(t, withFiles(p, files), allBooks)
-		require.Equal(t, len(files), strings.Count(text.String(), "never runs"))
-		for name := range files {
-			require.Contains(t, text.String(), "file="+name+" ")
-		}
-		requireBooks(t, withFiles(p, nil), allBooks) // they add no requirement either
-	})
-}
-
-func TestMissingFolderOfMigrationsIsNamed(t *testing.T) {
-	t.Parallel()
-	p := storagetest.Params(t.TempDir())
-	log, text := storagetest.BufferLogger()
-	p.Log, p.Migrations = log, os.DirFS(filepath.Join(p.Dir, "misspelt"))
-	_, err := queryOnWriter(t, p, "SELECT 1")
-	require.NoError(t, err)
-	require.Contains(t, text.String(), "a folder of migrations cannot be read")
-}
-
 func TestDirectivesWithOtherBlanks(t *testing.T) {
 	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
-		log, text := storagetest.BufferLogger()
-		p.Log = log
-		requireBooks(t, withFiles(p, map[string]string{"00002_a.sql": "--+holon breaks older releases\r\n--+holon nonsense\n" + deleteBook}), "2:1 3:2")
+		requireBooks(t, withFiles(p, map[string]string{"00002_a.sql": "--+holon breaks older releases\r\n" + deleteBook}), "2:1 3:2")
 		_, err := queryOnWriter(t, withFiles(p, nil), selectBooks)
 		require.ErrorAs(t, err, new(*migrate.NewerStoreError))
-		require.Contains(t, text.String(), `file=00002_a.sql of=order lines="[--+holon nonsense]"`)
 	})
 }
 
@@ -72,12 +38,9 @@ func TestErrorsOfMigrationsNameFileAndRemedy(t *testing.T) {
 			body = "CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS $$ BEGIN\nRETURN 1;\nEND $$;"
 		}
 		for want, files := range map[string]map[string]string{
-			`00002_a.sql: .*"-- \+goose StatementBegin"`:   {"00002_a.sql": "-- +goose Up\n" + body},
-			`00002_a.sql: .*"-- \+goose NO TRANSACTION"`:   {"00002_a.sql": "-- +goose Up\nVACUUM;"},
-			`00002_a.sql: .*nowhere`:                       {"00002_a.sql": "-- +goose Up\nDELETE FROM nowhere;"},
-			`00002_a.up.sql: .*line "-- \+goose Up"`:       {"00002_a.up.sql": "SELECT 1;"},
-			`00002_a.up.sql; .*remove the .down.sql files`: {"00002_a.up.sql": "SELECT 1;", "00002_a.down.sql": "SELECT 1;"},
-			`00002_b.sql; give .* a higher number`:         {"00002_a.sql": deleteBook, "00002_b.sql": deleteBook},
+			`00002_a.sql: .*"-- \+goose StatementBegin"`: {"00002_a.sql": "-- +goose Up\n" + body},
+			`00002_a.sql: .*"-- \+goose NO TRANSACTION"`: {"00002_a.sql": "-- +goose Up\nVACUUM;"},
+			`00002_a.sql: .*nowhere`:                     {"00002_a.sql": "-- +goose Up\nDELETE FROM nowhere;"},
 		} {
 			_, err := queryOnWriter(t, withFiles(p, files), selectBooks)
 			require.Error(t, err, want)
@@ -115,6 +78,7 @@ func TestMigrationOfAMergedBranch(t *testing.T) {
 		require.Contains(t, text.String(), `higher number" version=5 after=9`)
 		if p.Server == nil {
 			both["00006_rebuild.sql"] = storagetest.Migration(rebuildAuthors)
+			both["postgres/00006_rebuild.sql"] = storagetest.Migration("")
 			_, err = queryOnWriter(t, p, selectBooks)
 			require.ErrorContains(t, err, "00006_rebuild.sql has not run", "it would drop the columns of later migrations")
 		}

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pressly/goose/v3"
@@ -103,21 +102,15 @@ func (h History) RunPendingMigrations(ctx context.Context, db *sql.DB, log *slog
 }
 
 // LastBreakingVersion returns the number of the last migration that its author has marked as breaking older releases. It considers
-// only migrations up to version, and returns 0 if none is marked. A misspelt "+holon" comment line is an error.
+// only migrations up to version, and returns 0 if none is marked.
 func (h History) LastBreakingVersion(version int64) (last int64, err error) {
 	for _, s := range h.Provider.ListSources() {
 		text, err := fs.ReadFile(h.Migrations, s.Path)
 		if err != nil {
 			return 0, err
 		}
-		breaks, unknown := portable.ParseDirectives(string(text))
-		if breaks && s.Version <= version {
+		if portable.BreaksOlderReleases(string(text)) && s.Version <= version {
 			last = max(last, s.Version)
-		}
-		for _, line := range unknown {
-			if strings.HasPrefix(line, "-- +holon ") { // other spellings only cause a warning, because released programs contain them
-				return 0, fmt.Errorf("%s: unknown line %q: %s", s.Path, line, directivesHint)
-			}
 		}
 	}
 	return last, nil

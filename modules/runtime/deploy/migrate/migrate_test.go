@@ -60,7 +60,7 @@ const rebuild = `
 func TestRebuiltTableKeepsItsReferences(t *testing.T) {
 	t.Parallel()
 	p := taggedStore(t)
-	p.Migrations.(fstest.MapFS)["00002_rebuild.sql"] = storagetest.Migration(rebuild)
+	storagetest.AddMigration(p, "00002_rebuild.sql", rebuild)
 	s := storagetest.NewStore(t, p)
 	require.NoError(t, s.Open(t.Context()))
 	defer s.Close(t.Context())

@@ -20,7 +20,7 @@ type Migration struct {
 
 func newMigration(name, text string) Migration {
 	up := portable.UpSection(text)
-	breaks, _ := portable.ParseDirectives(text)
+	breaks := portable.BreaksOlderReleases(text)
 	return Migration{
 		Name:          name,
 		up:            up,

@@ -47,7 +47,9 @@ func library(p moduledb.Params, actions string, further ...string) moduledb.Para
 func queryOnWriter(t *testing.T, p moduledb.Params, query string) (string, error) {
 	t.Helper()
 	db, err := moduledb.New(p)
-	require.NoError(t, err)
+	if err != nil {
+		return "", err
+	}
 	queries := moduledb.Bind(db, func(_ context.Context, db sqlconn.DBTX) (sqlconn.DBTX, error) { return db, nil })
 	defer func() { require.NoError(t, db.Close(t.Context())) }()
 	if err := db.Open(t.Context()); err != nil {

@@ -64,12 +64,6 @@ func TestBreakingMigrationThatFails(t *testing.T) {
 	storagetest.OpenAndClose(t, first)
 }
 
-func TestMisspeltDirective(t *testing.T) {
-	t.Parallel()
-	p := storagetest.ReleaseParams(storagetest.Params(t.TempDir()), "0.1.0", "-- +holon breaks old releases\nDROP TABLE tags")
-	require.ErrorContains(t, storagetest.NewStore(t, p).Open(t.Context()), `unknown line "-- +holon breaks old releases"`)
-}
-
 // TestRecordsOfALaterFormat checks that files of a later format beside a store are rejected and left unchanged.
 func TestRecordsOfALaterFormat(t *testing.T) {
 	t.Parallel()

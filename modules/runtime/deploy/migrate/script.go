@@ -21,20 +21,14 @@ type Statement struct {
 	InTransaction bool
 }
 
-// ReadStatements parses a migration. goose does not export its parser, so it runs the file on a driver that only takes notes.
+// ReadStatements parses a migration.
 func ReadStatements(ctx context.Context, files fs.FS, name string) (all []Statement, err error) {
 	text, err := fs.ReadFile(files, name)
 	if err != nil {
 		return nil, err
 	}
-	notes := new(notingDriver)
-	db := sql.OpenDB(notes)
-	defer func() { _ = db.Close() }() // it has no connection
-	provider, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithDisableVersioning(true), goose.WithDisableGlobalRegistry(true))
+	notes, err := parseWithGoose(ctx, files, name)
 	if err != nil {
-		return nil, err
-	}
-	if _, err := provider.ApplyVersion(ctx, migrationVersion(name), true); err != nil {
 		return nil, err
 	}
 	lines := firstLines(string(text), notes.statements)
@@ -47,6 +41,34 @@ func ReadStatements(ctx context.Context, files fs.FS, name string) (all []Statem
 		}
 	}
 	return all, CheckKeepsTransaction(string(text))
+}
+
+// parseWithGoose splits a migration into statements. goose does not export its parser, so it runs the file on a driver that only takes
+// notes.
+func parseWithGoose(ctx context.Context, files fs.FS, name string) (*notingDriver, error) {
+	notes := new(notingDriver)
+	db := sql.OpenDB(notes)
+	defer func() { _ = db.Close() }() // it has no connection
+	options := []goose.ProviderOption{goose.WithDisableVersioning(true), goose.WithDisableGlobalRegistry(true)}
+	provider, err := goose.NewProvider(goose.DialectPostgres, db, oneMigration{files, name}, options...)
+	if err != nil {
+		return nil, err
+	}
+	_, err = provider.ApplyVersion(ctx, migrationVersion(name), true)
+	return notes, err
+}
+
+// oneMigration hides the other files of a folder from goose.
+type oneMigration struct {
+	fs.FS
+	name string
+}
+
+func (m oneMigration) Glob(pattern string) ([]string, error) {
+	if pattern != "*.sql" {
+		return nil, nil
+	}
+	return []string{m.name}, nil
 }
 
 func isInTransactionAfter(statement string, isBefore bool) bool {

@@ -1,9 +1,13 @@
 package release
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+
+	"holon/modules/runtime/deploy/migrate"
 )
 
 // migrationRecord identifies a migration of the last release. Digest covers its statements, without their spelling.
@@ -13,13 +17,16 @@ type migrationRecord struct {
 	Digest  string `json:"digest"`
 }
 
-// compareApplied records the migrations of this release, and reports those that will never run because their number is taken. A release
-// that has started with such a file has settled the matter.
+// compareApplied records the migrations of this release, and reports those that will never run because their number is taken.
 func compareApplied(ctx context.Context, p *storePlan) error {
+	last := cmp.Or(p.last, new(record))
+	p.next.KnownMigrations = make(map[int64][]string)
+	maps.Copy(p.next.KnownMigrations, last.KnownMigrations)
 	for _, f := range p.source.Migrations().All() {
-		p.next.Migrations = append(p.next.Migrations, migrationRecord(f))
+		p.next.Migrations = append(p.next.Migrations, migrationRecord{Version: f.Version, Name: f.Name, Digest: f.Digest})
+		p.next.KnownMigrations[f.Version] = withLast(last.KnownMigrations[f.Version], f.Fingerprint)
 	}
-	if p.last == nil {
+	if p.owner == "" {
 		return nil
 	}
 	skipped, err := p.source.Migrations().Skipped(ctx)
@@ -27,23 +34,30 @@ func compareApplied(ctx context.Context, p *storePlan) error {
 		return fmt.Errorf("read the applied migrations of module %s: %w", p.Module(), err)
 	}
 	for _, file := range skipped {
-		var before migrationRecord
-		if i := slices.IndexFunc(p.last.Migrations, func(m migrationRecord) bool { return m.Version == file.Version }); i >= 0 {
-			before = p.last.Migrations[i]
+		f := Finding{Name: p.Module() + ":" + file.Name, Level: last.levelOf(file), Module: p.Module(),
+			Change: "the file differs from the migration that has run under its number, so it would not run here",
+			Remedy: "Undo the change, and put it into a file with a higher number than all that have run. " +
+				"Accept this if the database needs no change, as when the file only combines applied ones."}
+		if f.Level != "" {
+			p.findings = append(p.findings, f)
 		}
-		if before.Digest == file.Digest {
-			continue
-		}
-		f := Finding{Name: p.Module() + ":" + file.Name, Level: Unsafe, Module: p.Module(),
-			Change: "the file differs from the migration that has run under its number, so the difference has no effect here",
-			Remedy: "Put what is new into a file with a higher number than all that have run. Accept this if the file only combines applied ones."}
-		isAnotherFile := p.last.Migrations != nil && before.Name != file.Name
-		isFirstFile := file.Version == p.next.Migrations[0].Version // it creates the tables, as after a squash
-		if isAnotherFile && !isFirstFile && !p.goesBack() {
-			f.Level = Refused
-			f.Change = "the file would never run, because another migration has run under its number"
-		}
-		p.findings = append(p.findings, f)
 	}
 	return nil
+}
+
+// levelOf judges a skipped file. The level is empty if a release has started with its statements, which has settled the matter.
+func (r *record) levelOf(file migrate.SkippedFile) Level {
+	known := r.KnownMigrations[file.Version]
+	before := slices.IndexFunc(r.Migrations, func(m migrationRecord) bool { return m.Version == file.Version })
+	switch {
+	case slices.Contains(known, file.Fingerprint):
+		return ""
+	case !file.MayBeAlike, known != nil:
+		return Refused
+	case before < 0: // nothing tells whether only a comment has changed
+		return Unsafe
+	case r.Migrations[before].Digest == file.Digest:
+		return ""
+	}
+	return Refused
 }

@@ -42,6 +42,9 @@ type record struct {
 	Forgotten int `json:"forgotten,omitempty"`
 	// Migrations are the module's own. Release 0.5 records none.
 	Migrations []migrationRecord `json:"migrations,omitempty"`
+	// KnownMigrations has, by number, the fingerprints of the migrations with which a release has started here. Each has run, or was
+	// accepted. Releases up to 0.6 record none.
+	KnownMigrations map[int64][]string `json:"known_migrations,omitempty"`
 	// Replaced lists, by topic, the subscribers that have lost or gained it in one release without a known move. They may do the same work.
 	Replaced map[string][]string `json:"replaced,omitempty"`
 	// Moves are the handlers of the module's topics that have had several names.

@@ -406,31 +406,6 @@ func TestMigrationsRunByTheirNumbers(t *testing.T) {
 	})
 }
 
-func TestAppliedMigrationsAreCompared(t *testing.T) {
-	t.Parallel()
-	onBothEngines(t, func(t *testing.T, node *testNode) {
-		n := &feeNode{testNode: node, applied: []string{createReceipts, `ALTER TABLE receipts ADD tax bigint;`}}
-		require.Empty(t, n.deploy("", n.fee()))
-		check := func(m testModule) string {
-			verdict, _ := n.verdict(true, m)
-			return verdict
-		}
-		withSecond := func(text string) testModule {
-			return testModule{name: "fee", migrations: []string{createReceipts, text}}
-		}
-		require.Empty(t, check(withSecond(`alter table "receipts" /* for later */ add tax bigint;`)))
-		require.Equal(t, "unsafe fee:2_step.sql", check(withSecond(`ALTER TABLE receipts ADD vat bigint;`)))
-
-		squashed := testModule{name: "fee", fileName: "new", migrations: []string{strings.Join(n.applied, "\n")}}
-		reusing := squashed
-		reusing.migrations = []string{squashed.migrations[0], `UPDATE receipts SET tax = 0;`}
-		require.Equal(t, "unsafe fee:1_new.sql, refused fee:2_new.sql", check(reusing))
-		require.Empty(t, n.deploy("", squashed))
-		require.Equal(t, "refused fee:2_new.sql", check(reusing))
-		require.Empty(t, check(n.fee()), "the release before")
-	})
-}
-
 // BenchmarkStart opens a module with 50 migrations, and with one that is pending.
 func BenchmarkStart(b *testing.B) {
 	for _, engine := range []string{"sqlite", "postgres"} {

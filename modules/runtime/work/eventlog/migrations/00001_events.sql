@@ -1,5 +1,4 @@
 -- +goose Up
--- Revised for new databases.
 -- What the module has announced. The payload is last, so that a list does not follow it to its overflow pages.
 --
 -- In the stores of releases up to 0.5, this table is WITHOUT ROWID, and every statement must work with both forms. There, each row above
