@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"embed"
 	"io"
 	"log/slog"
 	"net/http"
@@ -194,8 +195,9 @@ func TestMistakesInPartsAreExplained(t *testing.T) {
 		"provides *events.Feed[holon/modules_test.sale] twice":                                                                     with(modules.Feed(wasSold), func() *events.Feed[sale] { return nil }, wiring.Invoke(func(*events.Feed[sale]) {})),
 		"does not publish with this schema": storeModule().With(modules.Subscribe(contract.Subscriber{Name: "store.newer", Optional: true},
 			modules.Job(contract.Topic[Purchase]{Name: wasBought.Name, Schema: 2}, new(effects).handler("")))),
-		"module a provides *sql.DB twice": with(modules.Database(nil), func() *sql.DB { return nil }),
-		"module a: EOF":                   with(modules.Run(func() (modules.Runner, error) { return nil, io.EOF }), idle),
+		"module a provides *sql.DB twice":                             with(modules.Database(nil), func() *sql.DB { return nil }),
+		"module a: EOF":                                               with(modules.Run(func() (modules.Runner, error) { return nil, io.EOF }), idle),
+		`put "//go:embed migrations"`:                                 with(modules.Database(embed.FS{})),
 		`module "a" has a nil in a list of methods, topics or grants`: with().Grant(nil, "b"),
 		`module "b" has a nil in a list`:                              modules.New(contract.Contract{Module: "b", Topics: []contract.AnyTopic{nil}}),
 		"module a: its Handler constructor has returned nil": modules.New(contract.Contract{Module: "a", Major: 1},

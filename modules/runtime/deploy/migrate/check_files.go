@@ -147,6 +147,8 @@ func faultsOfText(files fs.FS, name, text string) (faults []string) {
 	for i, line := range strings.Split(withoutStrings(text), "\n") {
 		quoted := fmt.Sprintf("line %d: %q", i+1, strings.TrimSpace(original[i]))
 		switch {
+		case strings.Contains(strings.TrimSpace(line), "\r"): // a comment would hide the statements after it
+			return []string{fmt.Sprintf("line %d ends with CR alone: save the file with LF or CRLF", i+1)}
 		case gooseAnnotation.MatchString(line), portable.IsDirective(line):
 		case meantForHolon.MatchString(line):
 			faults = append(faults, quoted+" would be ignored: "+holonRemedy)

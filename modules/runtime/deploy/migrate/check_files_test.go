@@ -71,6 +71,7 @@ func TestTextsThatWouldBeMisreadAreRefused(t *testing.T) {
 		deleteBook + deleteBook:                 "duplicate '-- +goose Up'",
 		deleteBook + "SELECT 1":                 `end the statement with ";"`,
 		deleteBook + "-- +goose StatementBegin": "missing '-- +goose StatementEnd'",
+		deleteBook + "-- next\rSELECT 1;":       "line 3 ends with CR alone",
 		deleteBook + "SELECT 'Caf\xe9';":        "line 3",
 	} {
 		err := check(text)
