@@ -166,7 +166,7 @@ func TestMigrationsAsEditorsSaveThem(t *testing.T) {
 func TestMigrationInACodePageIsRefused(t *testing.T) {
 	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		p.Migrations = fstest.MapFS{"00001_a.sql": {Data: []byte("-- +goose Up\nCREATE TABLE a (s text DEFAULT 'Caf\xe9');\n")}}
-		_, _, err := openWithEventLog(t, p)
+		_, err := moduledb.New(p)
 		require.ErrorContains(t, err, "00001_a.sql: line 2 is not UTF-8 text: save the file as UTF-8")
 	})
 }
