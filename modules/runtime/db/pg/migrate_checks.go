@@ -130,7 +130,7 @@ func (m *migrator) applyBytewiseCollation(ctx context.Context, p migrate.Compone
 		return fmt.Errorf("read the collations of columns: %w", err)
 	}
 	if len(unknown) > 0 { // a later release may have dropped them
-		m.log.Warn(migrate.BytewiseFile+" names tables or text columns that the schema does not have", "part", p.Name, "names", unknown)
+		m.log.Warn("bytewise.txt names tables or text columns that the schema does not have", "part", p.Name, "names", unknown)
 	}
 	// Alter one table at a time, so that nodes which start at once cannot deadlock. Repeating the statement is harmless.
 	for _, table := range slices.Sorted(maps.Keys(changes)) {
