@@ -90,6 +90,16 @@ var statementTemplates = []string{
 	`SELECT sum(x) FILTER (WHERE x > 0), sum(DISTINCT x) FROM (SELECT amount - paid AS x FROM entries) AS due`,
 	`SELECT id FROM accounts WHERE balance > (SELECT avg(amount) FROM entries WHERE account = accounts.id) ORDER BY id`,
 	`SELECT CAST(rate AS integer), CAST(rate AS numeric(6, 1)), CAST(CAST({valid uuid} AS uuid) AS text) FROM accounts WHERE id = {id}`,
+	`UPDATE accounts SET balance = balance - {valid decimal} WHERE id = {kept id} AND $1 > 0.0 RETURNING balance, $1 / 100 * balance`,
+	`SELECT count(*) FROM accounts WHERE {id} = 1 OR balance <= $1`,
+	`SELECT count(*) FROM accounts HAVING count(*) > {digits} OR avg(id) < {digits}`,
+	`SELECT id FROM accounts WHERE 0 IN (balance, rate) OR id > 1.5 * {valid decimal} OR {valid decimal} IN (rate, balance) ORDER BY id`,
+	`SELECT id, born + 30, 2 + born - 1, born - CAST('2026-01-01' AS date), CAST(born AS text), date(seen), CAST(name AS varchar(2)) FROM accounts
+		WHERE born < CURRENT_DATE - 7 AND (date(seen) <> {valid time} OR date(seen) = born) ORDER BY id`,
+	`SELECT sum(id), max(due) FROM (SELECT id, NULL AS due FROM accounts UNION ALL SELECT amount, taxed FROM entries) AS lines`,
+	`SELECT CASE WHEN balance * 2 > 0.5 THEN '1.10' ELSE '1.1' END, count(*) FROM accounts GROUP BY 1 ORDER BY 1`,
+	`SELECT count(*) OVER (ORDER BY amount RANGE BETWEEN 15 PRECEDING AND CURRENT ROW) FROM entries ORDER BY id`,
+	`SELECT id FROM accounts ORDER BY coalesce(weight, balance), id`,
 	`SELECT * FROM entries ORDER BY id`,
 }
 
@@ -154,6 +164,10 @@ func (g statementGenerator) argument(kind string) any {
 		return 1 + g.IntN(12)
 	case "kept id": // whether a value that does not fit is refused if there is no row for it depends on PostgreSQL's plan
 		return 1 + g.IntN(4)
+	case "digits":
+		return strconv.Itoa(g.IntN(12))
+	case "valid decimal":
+		return pick[any](g, "0.10", "-0.30", 0.2, -5.0, 0, 19, "1.005")
 	case "small":
 		return g.IntN(20000)
 	case "number":

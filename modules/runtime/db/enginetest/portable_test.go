@@ -266,6 +266,21 @@ func TestTypesThatOnlyPostgresHasAreRefused(t *testing.T) {
 	require.ErrorContains(t, open(), "00005_d.sql: column d.id", "each file of a portable module needs the line")
 }
 
+func TestTriggerFollowsARebuiltTable(t *testing.T) {
+	t.Parallel()
+	p := storagetest.Params(t.TempDir())
+	p.Migrations = fstest.MapFS{
+		"00001_a.sql": portableMigration(`CREATE TABLE a (s text); CREATE TABLE log (note varchar(3), n bigint);
+			CREATE TRIGGER logs AFTER INSERT ON a BEGIN INSERT INTO log VALUES (NEW.s, length(NEW.s)); END;`),
+		"00002_b.sql": portableMigration(`DROP TABLE log; CREATE TABLE log (note varchar(6), n numeric(4, 1));`),
+	}
+	db, _, err := openWithEventLog(t, p)
+	require.NoError(t, err)
+	storagetest.MustExec(t, t.Context(), moduledb.SQL(db), "INSERT INTO a VALUES ('abcdef')")
+	require.Equal(t, "abcdef 6.0", storagetest.ValueOf(t, t.Context(), moduledb.SQL(db), "SELECT note || ' ' || n FROM log"))
+	require.ErrorContains(t, storagetest.TryAll(t.Context(), moduledb.SQL(db), "INSERT INTO a VALUES ('abcdefg')"), "log.note takes the type varchar(6)")
+}
+
 func TestTableWithANameOfHolon(t *testing.T) {
 	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		p.Migrations = fstest.MapFS{"00001_events.sql": storagetest.Migration("CREATE TABLE events (id text);")}

@@ -148,8 +148,11 @@ func (c *columnDecl) declareAutoIncrement(identity tokens) error {
 	return nil
 }
 
-// currentDate is an expression for today's date in UTC, in the stored form.
-const currentDate = "(date('now') || ' 00:00:00.000000Z')"
+// midnight completes the text of a day to the stored form. currentDate is an expression for today's date in UTC.
+const (
+	midnight    = "' 00:00:00.000000Z'"
+	currentDate = "(date('now') || " + midnight + ")"
+)
 
 // randomUUID is an expression for a version 4 UUID. It uses only SQLite's built-in functions, so other programs can insert rows too.
 const randomUUID = `(lower(hex(randomblob(4)) || '-' || hex(randomblob(2)) || '-4' || substr(hex(randomblob(2)), 2) || '-' || ` +

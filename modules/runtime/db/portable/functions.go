@@ -36,19 +36,21 @@ var scalarFunctions = map[string]struct {
 	arguments int
 	call      scalarFunction
 }{
-	"value":   {3, checkedValue},
-	"stored":  {2, storedValue},
-	"lower":   {1, mapCase(unicode.ToLower)},
-	"upper":   {1, mapCase(unicode.ToUpper)},
-	"glob":    {1, globPattern},
-	"divide":  {3, divide},
-	"decimal": {3, computeDecimal},
-	"abs":     {1, mapDecimal(func(d Decimal, _ int) Decimal { return d.abs() })},
-	"round":   {1, mapDecimal(Decimal.Round)},
-	"trunc":   {1, mapDecimal(Decimal.truncate)},
-	"floor":   {1, mapDecimal(func(d Decimal, _ int) Decimal { return d.toWhole(-1) })},
-	"ceil":    {1, mapDecimal(func(d Decimal, _ int) Decimal { return d.toWhole(1) })},
-	"ceiling": {1, mapDecimal(func(d Decimal, _ int) Decimal { return d.toWhole(1) })},
+	"value":    {3, checkedValue},
+	"stored":   {2, storedValue},
+	"lower":    {1, mapCase(unicode.ToLower)},
+	"upper":    {1, mapCase(unicode.ToUpper)},
+	"glob":     {1, globPattern},
+	"divide":   {3, divide},
+	"days":     {3, computeDays},
+	"interval": {3, refuseInterval},
+	"decimal":  {3, computeDecimal},
+	"abs":      {1, mapDecimal(func(d Decimal, _ int) Decimal { return d.abs() })},
+	"round":    {1, mapDecimal(Decimal.Round)},
+	"trunc":    {1, mapDecimal(Decimal.truncate)},
+	"floor":    {1, mapDecimal(func(d Decimal, _ int) Decimal { return d.toWhole(-1) })},
+	"ceil":     {1, mapDecimal(func(d Decimal, _ int) Decimal { return d.toWhole(1) })},
+	"ceiling":  {1, mapDecimal(func(d Decimal, _ int) Decimal { return d.toWhole(1) })},
 }
 
 // decimalFunctions are PostgreSQL's functions of which there is an exact version for decimals.

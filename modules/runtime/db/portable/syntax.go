@@ -20,6 +20,8 @@ type node struct {
 	parameter int
 	// before and after are the SQL that the translator has put around the node.
 	before, after string
+	// alias keeps the name of a result that is only this column, if the node is wrapped.
+	alias string
 }
 
 // nodes are neighbors in a statement or a group.
@@ -211,6 +213,9 @@ func (ns nodes) isQuery() bool { return ns.at(0).is("SELECT", "WITH", "VALUES") 
 func (ns nodes) wrap(before, after string) {
 	if len(ns) > 0 {
 		ns[0].before = before + ns[0].before
+		if len(ns) > 1 {
+			ns[len(ns)-1].alias = "" // the SQL goes around a whole query, which ends with this result
+		}
 		ns[len(ns)-1].after += after
 	}
 }
@@ -231,6 +236,9 @@ func (ns nodes) appendTo(sql []byte) []byte {
 			sql = appendApart(append(sql, n.closer.lead...), n.closer.text)
 		}
 		sql = append(sql, n.after...)
+		if n.alias != "" && n.before != "" {
+			sql = append(sql, " AS "+n.alias...)
+		}
 	}
 	return sql
 }

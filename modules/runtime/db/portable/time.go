@@ -1,7 +1,10 @@
 package portable
 
 import (
+	"database/sql/driver"
+	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -60,4 +63,30 @@ func normalizeTime(text string) (string, error) {
 		return "", fmt.Errorf("%q is not a time such as 2026-01-31 12:00:00Z", text)
 	}
 	return FormatTime(t)
+}
+
+// computeDays implements holon_days(a, operator, b), which adds days to a date, subtracts them, or counts those between two dates.
+func computeDays(args []driver.Value) (driver.Value, error) {
+	const secondsPerDay = 24 * 60 * 60
+	a, operator, b := textOf(args[0]), textOf(args[1]), textOf(args[2])
+	if _, isDays := args[0].(int64); isDays && operator == "+" {
+		a, b = b, a
+	}
+	date, isDate := ParseTime(a)
+	other, isOtherDate := ParseTime(b)
+	days, err := strconv.ParseInt(b, 10, 32)
+	switch {
+	case isDate && isOtherDate && operator == "-":
+		return (date.Unix() - other.Unix()) / secondsPerDay, nil
+	case isDate && err == nil && operator == "+":
+		return FormatTime(date.AddDate(0, 0, int(days)))
+	case isDate && err == nil && operator == "-":
+		return FormatTime(date.AddDate(0, 0, -int(days)))
+	}
+	return nil, errors.New("a date can only be moved by a number of days, or subtracted from another date")
+}
+
+// refuseInterval implements holon_interval(a, operator, b), which stands for all arithmetic on times.
+func refuseInterval([]driver.Value) (driver.Value, error) {
+	return nil, errors.New("SQLite has no intervals: compute with times in Go")
 }

@@ -46,6 +46,8 @@ type translator struct {
 	// uses counts how often the statement has each parameter.
 	uses       map[int]int
 	parameters map[int]parameter
+	// sharedDecimals are the parameters that occur several times, and once as a decimal. A second pass makes them a decimal everywhere.
+	sharedDecimals []int
 	// relations has the columns of the tables and views that were looked up.
 	relations map[string][]value
 	// namesOwnTable is true for a statement of holon, or for one that reads SQLite's catalog.
@@ -59,14 +61,28 @@ func newTranslator(m Module, c catalog) *translator {
 
 // translate translates one statement. It returns only the errors of the catalog.
 func (m Module) translate(sql string, c catalog) (translation, error) {
-	statement, trail := parse(sql)
 	t := newTranslator(m, c)
-	statement.countParameters(t.uses)
-	t.statement(statement)
+	translated := t.translate(sql)
+	for number, p := range t.parameters {
+		if p.family == familyDecimal && t.uses[number] > 1 {
+			t.sharedDecimals = append(t.sharedDecimals, number)
+		}
+	}
+	if t.sharedDecimals != nil {
+		translated = t.translate(sql)
+	}
 	if t.namesOwnTable {
 		return translation{sql: sql}, t.err
 	}
-	return translation{statement.String() + trail, t.parameters}, t.err
+	return translation{translated, t.parameters}, t.err
+}
+
+func (t *translator) translate(sql string) string {
+	statement, trail := parse(sql)
+	clear(t.uses)
+	statement.countParameters(t.uses)
+	t.statement(statement)
+	return statement.String() + trail
 }
 
 func (t *translator) statement(ns nodes) {

@@ -112,10 +112,10 @@ func (t *translator) constraints(item nodes, tbl source) (checks nodes) {
 			checks = append(checks, next)
 		case n.is("DEFAULT"):
 			t.adopt(value{nodes: nodes{next}}, column.valueType)
-		case n.is("AS") && column.family == familyDecimal:
-			t.coerce(t.expression(next.inner, s), column.valueType, column.origin)
 		case n.is("AS"):
-			t.expression(next.inner, s)
+			if v := t.expression(next.inner, s); v.family == familyDecimal || column.family == familyDecimal {
+				t.coerce(v, column.valueType, column.origin)
+			}
 		}
 	}
 	return checks

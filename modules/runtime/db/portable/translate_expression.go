@@ -32,6 +32,10 @@ func (v value) single() *node {
 	return v.nodes[0]
 }
 
+func (v value) isTime() bool {
+	return v.family == familyDate || v.family == familyTimestampTZ || v.single().is("CURRENT_DATE")
+}
+
 // isOfUnknownNumberType reports whether a value may be a floating-point number, such as the result of a function of SQLite.
 func (v value) isOfUnknownNumberType() bool {
 	return numberRank[v.family] == 0 && v.single().parameter == 0 && !v.single().is("NULL")
@@ -39,7 +43,7 @@ func (v value) isOfUnknownNumberType() bool {
 
 // connectives are the keywords and symbols that stand between or before the operands of an expression.
 var connectives = []string{
-	"AND", "OR", "NOT", "IN", "IS", "ISNULL", "NOTNULL", "LIKE", "ILIKE", "GLOB", "REGEXP", "MATCH", "ESCAPE", "BETWEEN", "EXISTS",
+	"AND", "OR", "NOT", "IN", "IS", "ISNULL", "NOTNULL", "LIKE", "ILIKE", "GLOB", "REGEXP", "ESCAPE", "BETWEEN", "EXISTS",
 	"WHEN", "THEN", "ELSE", "DISTINCT", "FROM", "ALL", "AS", "BY", "ON", "WHERE", "ASC", "DESC",
 	",", "=", "==", "<", ">", "<=", ">=", "<>", "!=", "*", "/", "%", "||", "->", "->>", "&", "|", "<<", ">>", "~", "::", ";", ")",
 }
@@ -52,12 +56,25 @@ func startsOperand(n *node) bool { return n.text != "" && !n.is(connectives...) 
 // list translates the expressions between the commas of a row, of a function's arguments or of a window. The last two may have an ORDER BY.
 func (t *translator) list(ns nodes, s *scope) (values []value) {
 	ns, order := ns.cut("ORDER")
-	order, _ = order.cut("ROWS", "RANGE", "GROUPS")
+	order, frame := cutFrame(order)
+	if key, _ := order.skip("BY").cut("ASC", "DESC", "NULLS"); frame.at(0).is("RANGE") && len(key) == 1 && s.column(key[0]).family == familyDecimal {
+		key.wrap("CAST(", " AS NUMERIC)") // SQLite measures distances only between numbers
+	}
 	t.orderBy(order, nil, s)
 	for _, item := range ns.skip("DISTINCT", "ALL").split(",") {
 		values = append(values, t.expression(item, s))
 	}
 	return values
+}
+
+// cutFrame splits the nodes after a window's ORDER before its frame. A column may have the name of the frame's keyword.
+func cutFrame(ns nodes) (order, frame nodes) {
+	for i, n := range ns {
+		if n.is("ROWS", "RANGE", "GROUPS") && (startsOperand(ns.at(i-1)) || ns.at(i-1).is("ASC", "DESC")) {
+			return ns[:i], ns[i:]
+		}
+	}
+	return ns, nil
 }
 
 // expression translates operands and the connectives between them. The result has a type only if there is no connective.
@@ -101,10 +118,25 @@ func (t *translator) compare(a, b value) {
 			t.compare(a, item)
 		}
 	}
-	for _, pair := range [...][2]value{{a, b}, {b, a}} {
-		if typed, other := pair[0], pair[1]; typed.family != familyInteger && other.family != familyInteger {
-			t.adopt(other, typed.unlimited())
-		}
+	if a.items == nil && slices.ContainsFunc(b.items, func(item value) bool { return item.family == familyDecimal }) {
+		t.toDecimal(a) // IN goes by its left side alone
+		return
+	}
+	t.align(a, b)
+	t.align(b, a)
+}
+
+// align makes SQLite compare other in the way of typed.
+func (t *translator) align(typed, other value) {
+	isNative := typed.family == familyInteger || typed.family == familyFloat || typed.family == familyFraction
+	switch {
+	case other.family == familyInteger:
+	case !isNative:
+		t.adopt(other, typed.unlimited())
+	case other.family == familyUnknown: // SQLite would find a text greater than any number
+		t.adopt(other, anyNumber)
+	case other.family == familyDecimal && other.origin == "" && typed.origin != "": // an index on numbers serves no other collation
+		other.nodes.wrap("CAST(", " AS NUMERIC) COLLATE BINARY")
 	}
 }
 
@@ -148,7 +180,7 @@ func (t *translator) adopt(v value, typ valueType) (isConverted bool) {
 	if !typ.isEnforced {
 		return false
 	}
-	if _, isTyped := t.parameters[n.parameter]; n.parameter > 0 && !isTyped {
+	if known := t.parameters[n.parameter]; n.parameter > 0 && (!known.isEnforced || typ.family == familyDecimal && known.target == "") {
 		t.parameters[n.parameter] = parameter{valueType: typ.unlimited()}
 	}
 	literal := unquote(n)
@@ -159,6 +191,9 @@ func (t *translator) adopt(v value, typ valueType) (isConverted bool) {
 	case n.is("CURRENT_DATE") && (typ.family == familyTimestampTZ || typ.family == familyDate):
 		n.text = currentDate
 		return true
+	case len(v.nodes) == 2 && v.nodes[0].is("date") && v.nodes[0].before == "" && (typ.family == familyTimestampTZ || typ.family == familyDate):
+		v.nodes.wrap("(", " || "+midnight+")") // SQLite's function returns only the day
+		return true
 	case n.isString():
 	case n.isNumber() && (isNumeric || typ.family == familyDecimal):
 		literal = n.text
@@ -166,7 +201,7 @@ func (t *translator) adopt(v value, typ valueType) (isConverted bool) {
 		return false
 	}
 	converted, err := typ.convert(literal)
-	if _, isFloat := converted.(float64); err == nil && !isFloat { // SQLite reads a float as it is written
+	if _, isFloat := converted.(float64); err == nil && (!isFloat || typ == anyNumber) { // a column reads a float as it is written
 		n.text = literalOf(converted)
 	}
 	return err == nil
@@ -176,7 +211,7 @@ func (t *translator) adopt(v value, typ valueType) (isConverted bool) {
 func (t *translator) coerce(v value, typ valueType, column string) {
 	n := v.single()
 	switch {
-	case !typ.isEnforced, n.is("NULL"), v.isChecked && v.valueType == typ, v.nodes.at(0).is(functionPrefix + "value"):
+	case !typ.isEnforced, n.is("NULL"), v.isChecked && v.valueType == typ:
 		return
 	case t.uses[n.parameter] == 1:
 		t.parameters[n.parameter] = parameter{typ, cmp.Or(column, "a cast")}
@@ -205,9 +240,14 @@ func (t *translator) unify(values []value) valueType {
 		switch {
 		case common.family == familyDecimal:
 			t.toDecimal(v)
+		case common.family == familyFloat && v.family == familyDecimal:
+			v.nodes.wrap("CAST(", " AS REAL)")
 		case numberRank[common.family] == 0:
 			t.adopt(v, common.unlimited())
 		}
+	}
+	if common.family == familyUnknown && slices.ContainsFunc(values, func(v value) bool { return v.single().isString() }) {
+		common.family = familyText
 	}
 	return common.unlimited()
 }
@@ -217,7 +257,7 @@ var numberRank = map[typeFamily]int{familyInteger: 1, familyFraction: 2, familyD
 
 // toDecimal makes a value the text of a decimal, unless it is one.
 func (t *translator) toDecimal(v value) {
-	if v.family != familyDecimal && !v.single().is("NULL") {
+	if v.family != familyDecimal {
 		t.adopt(v, anyDecimal)
 		markAsDecimal(v.nodes)
 	}
@@ -227,6 +267,11 @@ func (t *translator) toDecimal(v value) {
 func markAsDecimal(ns nodes) value {
 	ns.wrap("CAST(", " AS "+decimalType+") COLLATE "+decimalCollation)
 	return value{nodes: ns, valueType: anyDecimal}
+}
+
+// isMarkedAsDecimal reports whether the translator has given any part of an expression the collation of decimals.
+func (ns nodes) isMarkedAsDecimal() bool {
+	return slices.ContainsFunc(ns, func(n *node) bool { return strings.Contains(n.after, decimalCollation) || n.inner.isMarkedAsDecimal() })
 }
 
 // oneOf translates an expression that yields one of the values, such as a CASE.

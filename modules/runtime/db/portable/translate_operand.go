@@ -1,9 +1,12 @@
 package portable
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+
+	"holon/modules/runtime/db/sqlconn"
 )
 
 // operandParser translates the operands of an expression: what stands between its comparisons and logical operators.
@@ -25,7 +28,13 @@ func (p *operandParser) take() *node {
 var operators = [...][]string{{"||"}, {"+", "-"}, {"*", "/", "%"}, {"->", "->>"}}
 
 // operand reads an operand. The next node must start one.
-func (p *operandParser) operand() value { return p.binary(0) }
+func (p *operandParser) operand() value {
+	v := p.binary(0)
+	if v.family == familyText && v.nodes.isMarkedAsDecimal() { // SQLite passes a collation on to the whole expression
+		v.nodes.wrap("(", ") COLLATE BINARY")
+	}
+	return v
+}
 
 func (p *operandParser) binary(level int) value {
 	if level == len(operators) {
@@ -56,7 +65,7 @@ func concatenation(whole nodes, sides ...value) value {
 			side.nodes.wrap("(", ")")
 		}
 	}
-	return value{nodes: whole}
+	return value{nodes: whole, valueType: valueType{family: familyText}}
 }
 
 // arithmetic makes SQLite compute decimals exactly, and refuse a division by zero.
@@ -65,6 +74,9 @@ func (t *translator) arithmetic(whole nodes, left value, operator *node, right v
 	has := func(family typeFamily) bool { return either(func(v value) bool { return v.family == family }) }
 	hasUnknown := either(value.isOfUnknownNumberType)
 	dividesAsDecimal := either(func(v value) bool { return v.dividesAsDecimal })
+	if either(value.isTime) {
+		return dateArithmetic(whole, left, operator, right)
+	}
 	isExact := has(familyDecimal) || !hasUnknown && (has(familyFraction) || dividesAsDecimal && operator.is("/"))
 	if isExact && !has(familyFloat) {
 		t.decimalOperand(left)
@@ -84,6 +96,20 @@ func (t *translator) arithmetic(whole nodes, left value, operator *node, right v
 		return value{nodes: whole, valueType: wider, dividesAsDecimal: dividesAsDecimal}
 	}
 	return value{nodes: whole}
+}
+
+// dateArithmetic translates a date plus or minus days, and the days between two dates. SQLite would compute with the year.
+func dateArithmetic(whole nodes, left value, operator *node, right value) value {
+	if left.family == familyTimestampTZ || right.family == familyTimestampTZ {
+		callWithOperator("interval", whole, operator)
+		return value{nodes: whole}
+	}
+	isDifference := operator.is("-") && (right.isTime() || right.single().isString())
+	callWithOperator("days", whole, operator)
+	if isDifference {
+		return value{nodes: whole, valueType: typeNamed("integer")}
+	}
+	return value{nodes: whole, valueType: typeNamed("date")}
 }
 
 // decimalOperand keeps all digits of a literal or an argument, and refuses an argument that is no number.
@@ -136,6 +162,8 @@ func (p *operandParser) primary() value {
 		return p.parentheses(v.nodes)
 	case n.is("CASE"):
 		return p.caseExpression(v.nodes)
+	case slices.Contains(p.sharedDecimals, n.parameter):
+		return markAsDecimal(v.nodes)
 	case n.isNumber():
 		v.family = familyFraction
 		if _, err := strconv.ParseInt(n.text, 10, 64); err == nil {
@@ -210,7 +238,7 @@ func (p *operandParser) call(start int) value {
 	switch {
 	case function.is("lower", "upper"):
 		function.text = functionPrefix + strings.ToLower(function.text)
-		v.isNeverNull = first.isNeverNull
+		v.family, v.isNeverNull = familyText, first.isNeverNull
 	case function.is(decimalFunctions...) && isExact:
 		p.adopt(first, anyDecimal)
 		function.text = functionPrefix + strings.ToLower(function.text)
@@ -224,18 +252,41 @@ func (p *operandParser) call(start int) value {
 		return p.oneOf(v.nodes, slices.Delete(arguments, 1, min(2, len(arguments))))
 	case function.is("count", "row_number", "rank", "dense_rank"):
 		v.valueType, v.isNeverNull = typeNamed("bigint"), true
+	case function.is("avg") && numberRank[first.family] > 0:
+		v.family = familyFloat
+	case function.is("date") && len(arguments) == 1 && first.isTime():
+		v.valueType = typeNamed("date")
+		p.adopt(v, v.valueType)
+	case function.is(functionPrefix+"value") && len(arguments) == 3:
+		return p.refreshedCheck(v, arguments[1].single(), unquote(arguments[2].single()))
 	case function.is("now", "timestamptz"):
 		v.valueType, v.isChecked = typeNamed("timestamptz"), true
 	}
 	return v
 }
 
+// refreshedCheck gives a call of holon_value from an earlier translation the type that its column has now.
+func (t *translator) refreshedCheck(call value, typeName *node, origin string) value {
+	table, name, _ := strings.Cut(origin, ".")
+	if column, found := (source{columns: t.relation(table)}).column(name); found {
+		call.valueType, call.isChecked = column.valueType, true
+		typeName.text = "''"
+		if column.isEnforced {
+			typeName.text = sqlconn.QuoteText(column.String())
+		}
+	}
+	return call
+}
+
 // cast translates CAST(x AS type). Untranslated, SQLite would cast a time to the number 2026, and any text to the integer 0. Queries contain
 // casts also because sqlc needs them to infer the type of a parameter or a result.
 func (p *operandParser) cast(ns nodes) value {
 	operand, target := ns[1].inner.cut("AS")
-	v := p.expression(operand, p.scope)
 	declared := ParseColumnType(target.words())
+	if declared.Name == decimalType { // an earlier translation has made it
+		return value{nodes: ns, valueType: anyDecimal}
+	}
+	v := p.expression(operand, p.scope)
 	typ := typeNamed(declared.String())
 	result := value{nodes: ns, valueType: typ.unlimited(), isNeverNull: v.isNeverNull}
 	setTarget := func(sqliteType string) {
@@ -245,7 +296,11 @@ func (p *operandParser) cast(ns nodes) value {
 		target[0].text = sqliteType
 	}
 	switch {
-	case declared.Name == decimalType: // an earlier translation has marked it
+	case typ.family == familyText && v.family == familyDate:
+		ns.wrap("substr(", ", 1, 10)")
+	case typ.family == familyText && typ.size > 0:
+		ns.wrap("substr(", fmt.Sprintf(", 1, %d)", typ.size))
+		setTarget("text")
 	case typ.family == familyDecimal:
 		p.coerce(v, typ, "")
 		setTarget(decimalType)

@@ -3,6 +3,8 @@ package portable
 import (
 	"slices"
 	"strconv"
+
+	"holon/modules/runtime/db/sqlconn"
 )
 
 // scope has the names that the expressions of one query can use.
@@ -168,6 +170,8 @@ func (t *translator) results(ns nodes, s *scope) (results []value) {
 		result := t.expression(item, s)
 		if alias != "" {
 			result.name = alias
+		} else if result.name != "" && result.single().isName() {
+			item[0].alias = sqlconn.QuoteName(result.name)
 		}
 		results = append(results, result)
 	}

@@ -56,6 +56,8 @@ func TestTranslatedDefinitions(t *testing.T) {
 		got, err := Module{}.translate(from, billsCatalog)
 		require.NoError(t, err)
 		require.Equal(t, to, got.sql)
+		again, _ := Module{}.translate(to, billsCatalog)
+		require.Equal(t, to, again.sql, "triggers are translated again after each migration")
 		require.Equal(t, strings.Contains(to, "holon_"), NeedsFunctions(to))
 	}
 }
@@ -76,11 +78,11 @@ func TestUsualStatementsStayAsTheyAre(t *testing.T) {
 	}
 }
 
-func TestNullsLastUsesAnIndex(t *testing.T) {
+func TestTranslatedQueryUsesAnIndex(t *testing.T) {
 	t.Parallel()
-	db, _ := openFile(t, Module{}, "CREATE TABLE t (id bigserial PRIMARY KEY, owner text, due date); CREATE INDEX i ON t (owner, due, id)")
+	db, _ := openFile(t, Module{}, "CREATE TABLE t (id bigserial PRIMARY KEY, owner bigint, due date); CREATE INDEX i ON t (owner, due, id)")
 	var plan []string
-	rows, err := db.Query("EXPLAIN QUERY PLAN SELECT id FROM t WHERE owner = $1 ORDER BY due, id LIMIT 10", "a")
+	rows, err := db.Query("EXPLAIN QUERY PLAN SELECT id FROM t WHERE owner = 1.5 * $1 ORDER BY due, id LIMIT 10", 2)
 	require.NoError(t, err)
 	for rows.Next() {
 		plan = append(plan, "")

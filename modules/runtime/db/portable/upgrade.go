@@ -154,8 +154,8 @@ func (u *upgrade) convertTable(ctx context.Context, o schemaObject) error {
 	statement, _ := parse(o.original)
 	_, definition := cutKind(statement)
 	t := storedTable{newTranslator(u.module, u.definitionOf).tableDefinition(definition), o.name}
-	if slices.ContainsFunc(t.columns, func(c value) bool { return c.isGenerated }) && o.translated != o.original {
-		if _, err := u.tx.ExecContext(ctx, "REINDEX main."+sqlconn.QuoteName(t.name)); err != nil { // a virtual column has changed at once
+	if o.translated != o.original { // a virtual column, or the default of a column that was added later, has changed the rows at once
+		if _, err := u.tx.ExecContext(ctx, "REINDEX main."+sqlconn.QuoteName(t.name)); err != nil {
 			return err
 		}
 	}
@@ -237,18 +237,41 @@ func (u *upgrade) convertRows(ctx context.Context, t storedTable) error {
 	}
 	table := sqlconn.QuoteName(t.name)
 	isOutdated := "0 IN (" + strings.Join(isCurrent, ", ") + ")" // a chain of ORs would be too deep for a wide table
-	findOutdated := fmt.Sprintf("SELECT 1 FROM %s WHERE %s LIMIT 1", table, isOutdated)
-	if found, err := u.listRows(ctx, findOutdated, ""); found == "" {
+	convert := fmt.Sprintf("UPDATE OR IGNORE %s SET %s WHERE %s", table, strings.Join(assignments, ", "), isOutdated)
+	outdated, err := u.countOutdated(ctx, t, isOutdated)
+	if outdated == 0 || err != nil {
 		return err
 	}
-	convert := fmt.Sprintf("UPDATE OR IGNORE %s SET %s WHERE %s", table, strings.Join(assignments, ", "), isOutdated)
 	if _, err := u.tx.ExecContext(ctx, convert); err != nil {
 		return err
 	}
-	if found, err := u.listRows(ctx, findOutdated, ""); found == "" {
+	if outdated, err = u.countOutdated(ctx, t, isOutdated); outdated == 0 || err != nil {
 		return err
 	}
 	return u.findMisfits(ctx, t, t.rules(isOutdated))
+}
+
+// countOutdated counts the rows that fulfill a condition. If the condition fails on a row, as with a division by zero, the error names it.
+func (u *upgrade) countOutdated(ctx context.Context, t storedTable, isOutdated string) (outdated int, err error) {
+	names, values := t.keyColumns()
+	from := " FROM " + sqlconn.QuoteName(t.name) + " NOT INDEXED"
+	var passed int
+	var isRowOutdated sql.NullBool
+	err = sqlrows.ForEach(ctx, u.tx, "SELECT "+isOutdated+from, nil, []any{&isRowOutdated}, func() {
+		passed++
+		if isRowOutdated.Bool {
+			outdated++
+		}
+	})
+	if err == nil {
+		return outdated, nil
+	}
+	key, keyErr := u.listRows(ctx, fmt.Sprintf("SELECT %s%s LIMIT 1 OFFSET %d", values, from, passed), "")
+	if keyErr != nil || key == "" {
+		return 0, err
+	}
+	return 0, fmt.Errorf("a CHECK or a generated column fails on the row with %s %s: %w. Add a migration that mends such rows, "+
+		"or that divides by nullif(x, 0)", names, key, err)
 }
 
 // rules returns the reasons why a row may not have been converted. isOutdated is the SQL condition for such a row.

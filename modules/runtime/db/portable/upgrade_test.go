@@ -24,6 +24,8 @@ func TestApplyRules(t *testing.T) {
 		CREATE TABLE changes (n integer);
 		CREATE TABLE "Odd names" ([The ID] text PRIMARY KEY, 'a b' boolean, "Order" numeric(3, 1), untyped);
 		INSERT INTO "Odd names" VALUES ('a', 'yes', 1.25, 1);
+		ALTER TABLE "Odd names" ADD COLUMN added numeric(8, 2) NOT NULL DEFAULT 0;
+		CREATE INDEX by_added ON "Odd names" (added);
 		CREATE VIRTUAL TABLE words USING fts5 (word);
 		INSERT INTO people (id, name, token, ok, raw, amount) VALUES
 			(3000000000, CAST('Özlem' AS blob), 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11', 'true', 'a\b', 0.1 + 0.2), (2, 'Xöö', NULL, 0, NULL, -0.3);
@@ -71,4 +73,10 @@ func TestApplyRulesNamesTheRowsAndChangesNothing(t *testing.T) {
 	require.NotContains(t, err.Error(), "secret")
 	require.Equal(t, before, valueOf(t, plain, state))
 	require.Equal(t, "ok", valueOf(t, plain, "PRAGMA integrity_check"))
+}
+
+func TestApplyRulesNamesARowThatDividesByZero(t *testing.T) {
+	t.Parallel()
+	_, plain := openFile(t, Module{}, "CREATE TABLE a (id text PRIMARY KEY, n integer CHECK (9 / n < 5)); INSERT INTO a VALUES ('z', 3), ('x', 0), ('y', 4)")
+	require.ErrorContains(t, applyRules(t, plain), "table a: a CHECK or a generated column fails on the row with id 'x': SQL logic error: division by zero")
 }

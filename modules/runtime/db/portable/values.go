@@ -28,7 +28,11 @@ type valueType struct {
 	isEnforced bool
 }
 
-var anyDecimal = valueType{family: familyDecimal, isEnforced: true}
+var (
+	anyDecimal = valueType{family: familyDecimal, isEnforced: true}
+	// anyNumber is the type of a value that is compared with an integer or a floating-point number. It can be either.
+	anyNumber = valueType{family: familyFraction, isEnforced: true}
+)
 
 // typeNamed returns the type with one of PostgreSQL's names, such as varchar(3), or with the name of its emulation.
 func typeNamed(name string) valueType {
@@ -126,6 +130,11 @@ func (t valueType) convert(v driver.Value) (driver.Value, error) {
 	case familyInteger:
 		return t.toInteger(v)
 	case familyFloat:
+		return toFloat(v)
+	case familyFraction:
+		if n, err := strconv.ParseInt(integerText(v), 10, 64); err == nil {
+			return n, nil
+		}
 		return toFloat(v)
 	case familyDecimal:
 		return t.toDecimal(v)

@@ -1,9 +1,9 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 
 	"holon/modules/runtime/db/portable"
@@ -28,13 +28,36 @@ func (m *migrator) withPortableRules(ctx context.Context, hasPending bool, runMi
 	if err := m.applyRules(ctx); err != nil && !hasPending {
 		return err
 	}
-	if err := runMigrations(); err != nil {
-		return errors.Join(err, m.recordUseOfFunctions(context.WithoutCancel(ctx), m.pool))
+	err := runMigrations()
+	if err == nil {
+		err = m.applyRules(ctx)
 	}
-	if err := m.applyRules(ctx); err != nil {
+	if err == nil {
+		err = m.refreshTriggers(ctx)
+	}
+	return cmp.Or(err, m.recordUseOfFunctions(context.WithoutCancel(ctx), m.pool))
+}
+
+// refreshTriggers has the triggers translated again if migrations have run. Those may have changed the types that a trigger writes.
+func (m *migrator) refreshTriggers(ctx context.Context) error {
+	const query = `SELECT DISTINCT tbl_name FROM sqlite_schema WHERE type = 'trigger' AND (SELECT unchecked FROM holon_store)`
+	var tables []string
+	var table string
+	if err := sqlrows.ForEach(ctx, m.pool, query, nil, []any{&table}, func() { tables = append(tables, table) }); err != nil || tables == nil {
 		return err
 	}
-	return m.recordUseOfFunctions(ctx, m.pool)
+	return sqlconn.WithTx(ctx, m.pool, func(tx *sql.Tx) error {
+		for _, table := range tables {
+			drop, create, err := triggerScripts(ctx, tx, table)
+			if err == nil {
+				_, err = tx.ExecContext(ctx, drop+create)
+			}
+			if err != nil {
+				return fmt.Errorf("translate the triggers of %s: %w", table, err)
+			}
+		}
+		return nil
+	})
 }
 
 // applyRules applies the rules in one transaction and records that, unless the file has that record.
