@@ -2,50 +2,118 @@ package sqlite_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/postgres/postgrestest"
-	"holon/modules/runtime/db/sqlite"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
 )
 
-// BenchmarkWrite measures durable writes of one row of about 300 bytes. It compares batches of up to 128 writes with one write per
-// transaction.
+const insertNote = `INSERT INTO notes (id, body) VALUES ($1, $2)`
+
+// benchmarkBody makes a row of about 300 bytes.
+var benchmarkBody = strings.Repeat("x", 280)
+
+// BenchmarkWrite measures durable writes through the module's *sql.DB, with and without modules.SharedCommits.
 func BenchmarkWrite(b *testing.B) {
-	for _, batch := range []int{128, 1} {
-		for _, callers := range []int{1, 16, 64, 128} {
-			b.Run(fmt.Sprintf("batch=%d/callers=%d", batch, callers), func(b *testing.B) {
-				metrics := prometheus.NewRegistry()
-				p := storagetest.Params(b.TempDir())
-				p.Metrics = metrics
-				s := storagetest.NewStore(b, p)
-				sqlite.SetBatch(s.DB, batch)
-				ctx := context.WithoutCancel(b.Context())
-				require.NoError(b, s.Open(ctx))
-				defer s.Close(ctx)
-				b.ReportAllocs()
+	ways := []struct {
+		name  string
+		write func(ctx context.Context, db *sql.DB, id string) error
+	}{{"statement", insertRow}, {"transact", readInsertAndUpdate}}
+	for _, shared := range []bool{false, true} {
+		for _, way := range ways {
+			for _, callers := range []int{1, 16, 64} {
+				b.Run(fmt.Sprintf("shared=%t/%s/callers=%d", shared, way.name, callers), func(b *testing.B) {
+					db := openForBenchmark(b, shared)
+					b.ReportAllocs()
+					b.ResetTimer()
+					benchmarkCallers(b, callers, func(ctx context.Context, id string) error { return way.write(ctx, db, id) })
+					b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "writes/s")
+				})
+			}
+		}
+	}
+}
+
+// BenchmarkReadBesideWriters measures how long one caller's reads take while others write as fast as they can.
+func BenchmarkReadBesideWriters(b *testing.B) {
+	for _, shared := range []bool{false, true} {
+		for _, writers := range []int{1, 64} {
+			b.Run(fmt.Sprintf("shared=%t/writers=%d", shared, writers), func(b *testing.B) {
+				db := openForBenchmark(b, shared)
+				var times []time.Duration
+				var isDone atomic.Bool
+				var reader sync.WaitGroup
 				b.ResetTimer()
-				benchmarkCallers(b, s, callers)
-				b.StopTimer()
+				reader.Go(func() { times = timeReads(b, db, &isDone) })
+				benchmarkCallers(b, writers, func(ctx context.Context, id string) error { return insertRow(ctx, db, id) })
+				isDone.Store(true)
+				reader.Wait()
+				slices.Sort(times)
 				b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "writes/s")
-				b.ReportMetric(float64(b.N)/float64(storagetest.Commits(b, metrics)), "writes/commit")
+				b.ReportMetric(float64(times[len(times)/2].Microseconds()), "read-p50-µs")
+				b.ReportMetric(float64(times[len(times)*99/100].Microseconds()), "read-p99-µs")
 			})
 		}
 	}
 }
 
-func benchmarkCallers(b *testing.B, s storagetest.Store, callers int) {
-	body := strings.Repeat("x", 280)
+// timeReads reads one row at most once a millisecond until isDone is set, and returns the time of each read.
+func timeReads(b *testing.B, db *sql.DB, isDone *atomic.Bool) (times []time.Duration) {
+	pace := time.NewTicker(time.Millisecond)
+	defer pace.Stop()
+	for len(times) == 0 || !isDone.Load() {
+		<-pace.C
+		began := time.Now()
+		if err := db.QueryRowContext(b.Context(), `SELECT body FROM notes WHERE id = '0'`).Scan(new(string)); err != nil {
+			b.Error(err)
+		}
+		times = append(times, time.Since(began))
+	}
+	return times
+}
+
+// openForBenchmark returns a database that has the note 0.
+func openForBenchmark(b *testing.B, sharedCommits bool) *sql.DB {
+	p := storagetest.Params(b.TempDir())
+	p.SharedCommits = sharedCommits
+	db := storagetest.OpenSQLFixture(b, p).SQL
+	require.NoError(b, insertRow(b.Context(), db, "0"))
+	return db
+}
+
+func insertRow(ctx context.Context, db *sql.DB, id string) error {
+	_, err := db.ExecContext(ctx, insertNote, id, benchmarkBody)
+	return err
+}
+
+// readInsertAndUpdate is a usual transaction: it reads a row, adds another, and changes the first.
+func readInsertAndUpdate(ctx context.Context, db *sql.DB, id string) error {
+	return storage.Transact(ctx, db, func(ctx context.Context) error {
+		if err := db.QueryRowContext(ctx, `SELECT body FROM notes WHERE id = '0'`).Scan(new(string)); err != nil {
+			return err
+		}
+		if err := insertRow(ctx, db, id); err != nil {
+			return err
+		}
+		_, err := db.ExecContext(ctx, `UPDATE notes SET body = $1 WHERE id = '0'`, id)
+		return err
+	})
+}
+
+// benchmarkCallers calls write b.N times, each time with another ID.
+func benchmarkCallers(b *testing.B, callers int, write func(ctx context.Context, id string) error) {
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	for range callers {
@@ -53,7 +121,7 @@ func benchmarkCallers(b *testing.B, s storagetest.Store, callers int) {
 			ctx, cancel := context.WithCancel(b.Context())
 			defer cancel()
 			for n := next.Add(1); n <= int64(b.N); n = next.Add(1) {
-				if err := s.Insert(ctx, strconv.FormatInt(n, 10), body); err != nil {
+				if err := write(ctx, strconv.FormatInt(n, 10)); err != nil {
 					b.Error(err)
 					return
 				}
@@ -77,7 +145,7 @@ func BenchmarkServer(b *testing.B) {
 		s := open(b)
 		b.ReportAllocs()
 		b.ResetTimer()
-		benchmarkCallers(b, s, 1)
+		benchmarkCallers(b, 1, func(ctx context.Context, id string) error { return s.Insert(ctx, id, benchmarkBody) })
 	})
 	b.Run("read", func(b *testing.B) { benchmarkReads(b, open(b)) })
 }
@@ -113,7 +181,7 @@ func benchmarkReads(b *testing.B, s storagetest.Store) {
 //	an insert, by itself or in Transact  40 µs, 1.2×  285 µs, no more than bound
 //	an insert in BeginTx                 60 µs, 1.8×  440 µs, 1.4×
 func BenchmarkSQL(b *testing.B) {
-	const insert, body = `INSERT INTO notes (id, body) VALUES ($1, $2)`, `SELECT body FROM notes WHERE id = $1`
+	const body = `SELECT body FROM notes WHERE id = $1`
 	text := strings.Repeat("x", 280)
 	for _, engine := range []string{"file", "server"} {
 		b.Run(engine, func(b *testing.B) {
@@ -126,7 +194,7 @@ func BenchmarkSQL(b *testing.B) {
 			var last atomic.Int64
 			id := func() string { return strconv.FormatInt(last.Add(1), 10) }
 			exec := func(ctx context.Context, on storagetest.Execer) error {
-				_, err := on.ExecContext(ctx, insert, id(), text)
+				_, err := on.ExecContext(ctx, insertNote, id(), text)
 				return err
 			}
 			for _, way := range []struct {
