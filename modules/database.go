@@ -43,11 +43,12 @@ func Isolation(level sql.IsolationLevel) Option {
 }
 
 // SharedCommits lets concurrent work of a module share transactions, so that a busy event key is not limited to one event for each commit.
-// It covers the event handlers, and the transactions that do nothing but call storage.ExecOne and publish events. You give up the following:
+// It covers the event handlers, and the transactions that do nothing but call storage.ExecOne and publish events. On SQLite it covers all
+// writes. You give up the following:
 //
 //   - A function may run again although it has succeeded, because another has failed. It must change nothing outside its transaction.
 //   - A handler may begin before the earlier events of its key are committed. It sees their writes only through its own context. On
-//     SQLite, a transaction from BeginTx may also begin before earlier writes are committed.
+//     SQLite, any transaction may begin before earlier writes are committed, and a read with another context then misses them.
 //   - A handler's INSERT, UPDATE or DELETE may return nil before it has run. If it then fails, the handler runs again and gets the error.
 //   - The work shares now(), the transaction's ID, deferred checks, and settings that SQL functions make. It also shares locks, and so can
 //     deadlock with transactions that lock in a fixed order.

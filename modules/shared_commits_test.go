@@ -5,7 +5,9 @@ import (
 	"database/sql"
 	"encoding/json"
 	"log/slog"
+	"strconv"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
 
@@ -74,5 +76,36 @@ func TestSharedCommitsTakesEffect(t *testing.T) {
 			distinct[<-transactions] = true
 		}
 		require.Equal(t, part == nil, len(distinct) == purchases, "%d transactions", len(distinct))
+	}
+}
+
+// Each handler locks a row by writing it, and then reads it with another context, as sqlx's Get does.
+func TestHandlersOfDifferentKeysLoseNoUpdate(t *testing.T) {
+	t.Parallel()
+	const purchases, keys = 64, 8
+	allBought, counts := make(chan struct{}), make(chan int, purchases)
+	addOne := func(ctx context.Context, _ Purchase, db *sql.DB) error {
+		<-allBought
+		if _, err := db.ExecContext(ctx, `UPDATE sold SET n = n`); err != nil {
+			return err
+		}
+		var count int
+		if err := db.QueryRowContext(t.Context(), `SELECT n FROM sold`).Scan(&count); err != nil {
+			return err
+		}
+		if _, err := db.ExecContext(ctx, `UPDATE sold SET n = $1`, count+1); err != nil {
+			return err
+		}
+		return storage.AfterCommit(ctx, func() { counts <- count + 1 })
+	}
+	schema := fstest.MapFS{"00001_sold.sql": {Data: []byte("-- +goose Up\nCREATE TABLE sold (n integer);\nINSERT INTO sold VALUES (0);\n")}}
+	node := start(storeModule(), modules.New(contract.Contract{Module: "stock", Major: 1}, modules.Database(schema), modules.On(wasBought, addOne)))
+	t.Cleanup(node.stop)
+	for i := range purchases {
+		node.do("POST", "/buy/"+strconv.Itoa(i%keys))
+	}
+	close(allBought)
+	for i := range purchases {
+		require.Equal(t, i+1, <-counts)
 	}
 }

@@ -19,8 +19,9 @@
 // has returned nil is on disk, and visible to every read that starts afterwards.
 //
 // On SQLite a write function runs on a goroutine of this package, and blocks all other writes of its module. It must wait for nothing but
-// its own statements, and must close the rows that it opens. A deferred foreign key or a ROLLBACK clause can fail a whole transaction.
-// So in a module that uses either, each write has its own transaction and its own sync.
+// its own statements, and must close the rows that it opens. Each write commits before the next begins, unless the module declares
+// modules.SharedCommits. Several commits may share a sync, so a write function can read data that is not on disk yet. Its caller gets the
+// result after the sync.
 //
 // The exact rules are in docs/reference/transactions.md, docs/reference/migrations.md and docs/reference/engines.md. The workings
 // begin at modules/runtime/db/moduledb.

@@ -163,7 +163,7 @@ func TestAfterCommitOfWhatIsNotBegun(t *testing.T) {
 // TestAfterCommitOfAGroup lets some writes of a shared transaction fail. Only the functions of the others run, in the order of the writes.
 func TestAfterCommitOfAGroup(t *testing.T) {
 	t.Parallel()
-	s, _ := storagetest.OpenTagged(t, storagetest.Params(t.TempDir()))
+	s, _ := storagetest.OpenTagged(t, storagetest.SharingParams(t.TempDir()))
 	var calls []string
 	write := func(id string, end func() error) func(context.Context, *storagetest.Notes) error {
 		return func(ctx context.Context, q *storagetest.Notes) error {
@@ -195,7 +195,7 @@ func TestAfterCommitOfAGroup(t *testing.T) {
 // TestAfterCommitOfALostGroup lets one write cause the rollback of the whole shared transaction.
 func TestAfterCommitOfALostGroup(t *testing.T) {
 	t.Parallel()
-	s, _ := storagetest.OpenTagged(t, storagetest.Params(t.TempDir()))
+	s, _ := storagetest.OpenTagged(t, storagetest.SharingParams(t.TempDir()))
 	var calls []string
 	after := func(id string, end func(context.Context, *storagetest.Notes) error) func(context.Context, *storagetest.Notes) error {
 		return func(ctx context.Context, q *storagetest.Notes) error {
@@ -223,7 +223,7 @@ func TestAfterCommitOfALostGroup(t *testing.T) {
 func TestAfterCommitIsInTheOrderOfCommits(t *testing.T) {
 	t.Parallel()
 	s, _ := storagetest.OpenTagged(t, storagetest.Params(t.TempDir()))
-	var written, called []int // both are touched by the writer alone
+	var written, called []int // write functions run one at a time, and so do the callbacks
 	var writers sync.WaitGroup
 	for w := range 8 {
 		writers.Go(func() {

@@ -240,7 +240,7 @@ func TestTransactRunsTwice(t *testing.T) {
 	})
 }
 
-// On SQLite, a write that fails its whole transaction does not fail the writes that were queued with it.
+// On SQLite with shared commits, a write that fails its whole transaction does not fail the writes that were queued with it.
 func TestBadWriteSparesItsNeighbours(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ schema, write string }{
@@ -251,7 +251,7 @@ func TestBadWriteSparesItsNeighbours(t *testing.T) {
 		"setting":      {`SELECT 1;`, `PRAGMA query_only = ON; DELETE FROM notes`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := storagetest.Params(t.TempDir())
+			p := storagetest.SharingParams(t.TempDir())
 			storagetest.AddMigration(p, "00002_more.sql", c.schema)
 			h := storagetest.OpenSQLFixture(t, p)
 			bad := func(ctx context.Context, _ *storagetest.Notes) error { return storagetest.TryAll(ctx, h.SQL, c.write) }

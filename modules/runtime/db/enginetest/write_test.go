@@ -35,7 +35,14 @@ func TestReadSeesWhatWriteReturned(t *testing.T) {
 
 func TestNeighboursKeepTheirOutcomes(t *testing.T) {
 	t.Parallel()
-	p, metrics := storagetest.Params(t.TempDir()), prometheus.NewRegistry()
+	t.Run("own transactions", func(t *testing.T) { testNeighbours(t, storagetest.Params(t.TempDir()), 2) })
+	t.Run("shared commits", func(t *testing.T) { testNeighbours(t, storagetest.SharingParams(t.TempDir()), 1) })
+}
+
+// testNeighbours queues five writes together, of which two succeed. They must take the given number of commits.
+func testNeighbours(t *testing.T, p moduledb.Params, commits int) {
+	t.Helper()
+	metrics := prometheus.NewRegistry()
 	p.Metrics = metrics
 	s := storagetest.OpenStore(t, p)
 
@@ -60,7 +67,7 @@ func TestNeighboursKeepTheirOutcomes(t *testing.T) {
 	require.True(t, storage.IsUnique(told[3]))
 	require.NoError(t, told[4])
 	require.Equal(t, map[string]string{"a": "1", "e": "5"}, s.All(t, t.Context()))
-	require.Equal(t, 2, storagetest.Commits(t, metrics), "all five shared one transaction")
+	require.Equal(t, 1+commits, storagetest.Commits(t, metrics), "one is of the write that has blocked the writer")
 }
 
 func TestFailureAloneIsUndone(t *testing.T) {
@@ -77,7 +84,7 @@ func TestFailureAloneIsUndone(t *testing.T) {
 
 func TestFunctionMayGoOnAfterAFailedStatement(t *testing.T) {
 	t.Parallel()
-	s := storagetest.OpenStore(t, storagetest.Params(t.TempDir()))
+	s := storagetest.OpenStore(t, storagetest.SharingParams(t.TempDir()))
 	told := s.WriteTogether(t, storagetest.Inserting("a", "1"), func(ctx context.Context, q *storagetest.Notes) error {
 		require.NoError(t, q.Insert(ctx, "b", "2"))
 		require.True(t, storage.IsUnique(q.Insert(ctx, "a", "2")))
@@ -89,7 +96,7 @@ func TestFunctionMayGoOnAfterAFailedStatement(t *testing.T) {
 
 func TestFunctionThatEndsItsGoroutine(t *testing.T) {
 	t.Parallel()
-	s := storagetest.OpenStore(t, storagetest.Params(t.TempDir()))
+	s := storagetest.OpenStore(t, storagetest.SharingParams(t.TempDir()))
 	told := s.WriteTogether(t,
 		storagetest.Inserting("a", "1"),
 		func(context.Context, *storagetest.Notes) error { runtime.Goexit(); return nil },
@@ -101,12 +108,31 @@ func TestFunctionThatEndsItsGoroutine(t *testing.T) {
 	require.Equal(t, map[string]string{"b": "2"}, s.All(t, t.Context()))
 }
 
+func TestLostTransactionTakesNoOtherWrite(t *testing.T) {
+	t.Parallel()
+	s := storagetest.OpenStore(t, storagetest.Params(t.TempDir()))
+	told := s.WriteTogether(t,
+		storagetest.Inserting("a", "1"),
+		func(context.Context, *storagetest.Notes) error { runtime.Goexit(); return nil },
+		storagetest.Inserting("b", "2"),
+		func(ctx context.Context, q *storagetest.Notes) error {
+			_, _ = q.DB.ExecContext(ctx, "ROLLBACK")
+			return nil
+		},
+	)
+	require.NoError(t, told[0])
+	require.ErrorContains(t, told[1], "ended its goroutine")
+	require.NoError(t, told[2])
+	require.Error(t, told[3])
+	require.Equal(t, map[string]string{"a": "1", "b": "2"}, s.All(t, t.Context()))
+}
+
 func TestFunctionCannotEndTheTransaction(t *testing.T) {
 	t.Parallel()
 	for _, verb := range []string{"COMMIT", "ROLLBACK"} {
 		t.Run(verb, func(t *testing.T) {
 			t.Parallel()
-			s := storagetest.OpenStore(t, storagetest.Params(t.TempDir()))
+			s := storagetest.OpenStore(t, storagetest.SharingParams(t.TempDir()))
 			told := s.WriteTogether(t,
 				storagetest.Inserting("a", "1"),
 				func(ctx context.Context, q *storagetest.Notes) error {

@@ -40,12 +40,12 @@ func BindReadCommitted[Q any](db *DB, prepare func(context.Context, sqlconn.DBTX
 	return q
 }
 
-// Write runs fn in a transaction, and returns when its outcome is durable. SQLite may sync several writes together, each with its own
-// outcome: if fn returns an error or panics, only its own writes are rolled back.
+// Write runs fn in a transaction, and returns when its outcome is durable. Each write has its own outcome, even if it shares a commit or
+// a sync: if fn returns an error or panics, only its own writes are rolled back.
 //
-// The context of fn has the values of ctx and is never cancelled, because an interrupted statement would also roll back the other
-// writes. If ctx ends while fn is still queued, Write returns ctx's error and fn never runs. Once fn has begun, Write waits for the
-// outcome.
+// The context of fn has the values of ctx and is never cancelled, because an interrupted statement would also roll back the writes
+// that share its commit. If ctx ends while fn is still queued, Write returns ctx's error and fn never runs. Once fn has begun, Write waits
+// for the outcome.
 //
 // On PostgreSQL with a synchronous standby, Write returns nil or fn's own error only when the standby has all that fn has read. Read
 // does not guarantee that. So use Write to look up the result of an earlier request, if your response will say that it was done.
@@ -56,7 +56,7 @@ func BindReadCommitted[Q any](db *DB, prepare func(context.Context, sqlconn.DBTX
 //   - StorageFull when the disk is full
 //   - Unavailable when the database is not open, busy or unreachable, or another program holds it
 //   - ErrCorrupt
-//   - Internal for a panic or a failed commit. Only in this case may the changes reappear, if the machine crashes.
+//   - Internal for a panic, a failed commit or a failed sync. Only in this case may the changes reappear, after a crash or a restart.
 //
 // On PostgreSQL, Write can also return DeadlineExceeded with the reason outcome_unknown. The commit was then sent but not confirmed,
 // so fn's changes may or may not be stored.
@@ -72,13 +72,16 @@ func (q *Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q
 }
 
 // Read runs fn with queries that cannot write. There is no transaction around them: each query sees all that was committed when it
-// began, including every Write that has returned. Read waits for no writer, and every statement honours ctx.
+// began, including every Write that has returned. Read waits for no open transaction, and every statement honours ctx.
+//
+// On SQLite, fn may see a commit that is not on disk yet, and Read then waits for the sync before it returns. So fn must only collect its
+// results: act on them after Read has returned.
 //
 // Read takes a function so that Close can wait for readers, and so that Read can detect a damaged file. It fails inside a write
 // function, whose writes it would not see.
 //
 // Errors: fn's own, ErrInTransaction, Unavailable when the database is not open, StorageFull when the disk is too full even for a
-// read, and ErrCorrupt.
+// read, ErrCorrupt, and Internal after a failed sync.
 func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q) error) error {
 	if callctx.InTransaction(ctx) {
 		return fmt.Errorf("read from the storage of %s: %w", q.db.module, write.ErrInTransaction)

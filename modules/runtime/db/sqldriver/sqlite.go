@@ -77,28 +77,56 @@ func (c *SQLiteWriteConn) query(ctx context.Context, text string, args []any, _ 
 // CloseStatements closes the statements that c has prepared.
 func (c *SQLiteWriteConn) CloseStatements() error { return c.withLock(c.conn.CloseStatements) }
 
-type sqlitePool struct{ conns *sqliteconn.Pool }
+type sqlitePool struct {
+	conns     *sqliteconn.Pool
+	awaitSync func(context.Context) error
+}
 
-// NewSQLitePool returns a Pool that lends the connections of conns.
-func NewSQLitePool(conns *sqliteconn.Pool) Pool { return sqlitePool{conns} }
+// NewSQLitePool returns a Pool that lends the connections of conns. awaitSync waits until all visible commits are on disk.
+func NewSQLitePool(conns *sqliteconn.Pool, awaitSync func(context.Context) error) Pool {
+	return sqlitePool{conns, awaitSync}
+}
 
 func (p sqlitePool) borrow(ctx context.Context) (borrowedConn, error) {
 	conn, err := p.conns.Borrow(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return sqliteReadConn{p.conns, conn}, nil
+	return &sqliteReadConn{pool: p.conns, conn: conn, awaitSync: p.awaitSync}, nil
 }
 
 func (sqlitePool) reserveStream() (done func(), ok bool) { return func() {}, true }
 
 // sqliteReadConn is a connection of a sqlitePool.
 type sqliteReadConn struct {
-	pool *sqliteconn.Pool
-	conn *sqliteconn.Conn
+	pool      *sqliteconn.Pool
+	conn      *sqliteconn.Conn
+	awaitSync func(context.Context) error
+	// needsSnapshot is true in a transaction until its first statement runs.
+	needsSnapshot bool
 }
 
-func (c sqliteReadConn) exec(ctx context.Context, text string, args []any) (execResult, error) {
+// takeSnapshotIfNeeded fixes what a transaction sees, and waits until that is on disk, because the caller can act on the result of any
+// statement. It reads by itself, since a statement such as SELECT 1 would leave the snapshot to a later one.
+func (c *sqliteReadConn) takeSnapshotIfNeeded(ctx context.Context) error {
+	if !c.needsSnapshot {
+		return nil
+	}
+	//nolint:contextcheck // the statement is not the caller's, and must not appear in its trace
+	if _, err := c.conn.ExecContext(context.Background(), "PRAGMA schema_version", nil); err != nil {
+		return err
+	}
+	if err := c.awaitSync(ctx); err != nil {
+		return err
+	}
+	c.needsSnapshot = false
+	return nil
+}
+
+func (c *sqliteReadConn) exec(ctx context.Context, text string, args []any) (execResult, error) {
+	if err := c.takeSnapshotIfNeeded(ctx); err != nil {
+		return execResult{}, err
+	}
 	values, err := sqliteconn.ConvertArguments(args)
 	if err != nil {
 		return execResult{}, err
@@ -106,7 +134,10 @@ func (c sqliteReadConn) exec(ctx context.Context, text string, args []any) (exec
 	return execSQLite(ctx, c.conn, text, values)
 }
 
-func (c sqliteReadConn) query(ctx context.Context, text string, args []any, maxBytes int) (*rows, error) {
+func (c *sqliteReadConn) query(ctx context.Context, text string, args []any, maxBytes int) (*rows, error) {
+	if err := c.takeSnapshotIfNeeded(ctx); err != nil {
+		return nil, err
+	}
 	values, err := sqliteconn.ConvertArguments(args)
 	if err != nil {
 		return nil, err
@@ -115,16 +146,17 @@ func (c sqliteReadConn) query(ctx context.Context, text string, args []any, maxB
 }
 
 // withTx ignores the level, because SQLite's transactions satisfy every level.
-func (c sqliteReadConn) withTx(ctx context.Context, _ sql.IsolationLevel, fn func() error) error {
+func (c *sqliteReadConn) withTx(ctx context.Context, _ sql.IsolationLevel, fn func() error) error {
 	tx, err := c.conn.BeginTx(ctx, driver.TxOptions{})
 	if err != nil {
 		return err
 	}
+	c.needsSnapshot = true
 	return endTx(tx, fn())
 }
 
-func (c sqliteReadConn) giveBack() { c.pool.Return(c.conn) }
-func (c sqliteReadConn) discard()  { c.pool.Discard(c.conn) }
+func (c *sqliteReadConn) giveBack() { c.pool.Return(c.conn) }
+func (c *sqliteReadConn) discard()  { c.pool.Discard(c.conn) }
 
 func execSQLite(ctx context.Context, conn *sqliteconn.Conn, text string, args []driver.NamedValue) (execResult, error) {
 	result, err := conn.ExecContext(ctx, text, args)

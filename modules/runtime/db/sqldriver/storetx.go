@@ -41,7 +41,8 @@ type StoreTx struct {
 	// Interruptible lets a context cancel a running statement. It is false on SQLite if earlier writes share the transaction, because a
 	// cancellation would roll back all of them. It is always true for an event handler.
 	Interruptible bool
-	// InterruptsLate is true for an event handler on SQLite that follows other writes. Its write statements get interruptDelay to finish.
+	// InterruptsLate is true for an event handler on SQLite that follows other writes in a shared transaction. Its write statements get
+	// interruptDelay to finish.
 	InterruptsLate bool
 	// IsShared refuses the statements that would leave settings or session state to the next event handler.
 	IsShared bool

@@ -33,7 +33,7 @@ func TestCancelWhileQueued(t *testing.T) {
 
 func TestCancelWhileRunning(t *testing.T) {
 	t.Parallel()
-	s := storagetest.OpenStore(t, storagetest.Params(t.TempDir()))
+	s := storagetest.OpenStore(t, storagetest.SharingParams(t.TempDir()))
 	release := s.BlockWriter(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	var told [3]error

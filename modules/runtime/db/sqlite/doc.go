@@ -2,8 +2,8 @@
 //
 //   - Open: setup.go checks or creates the file, migrate.go migrates it, and rules.go converts that of a portable module. file.go detects
 //     damage, and translates errors.
-//   - Writes: queue.go passes them to writer.go, which runs a batch of them in one transaction. transaction.go commits it. Between
-//     transactions, maintenance.go keeps the files small.
+//   - Writes: queue.go passes them to writer.go, which runs each in a transaction, and transaction.go commits it. syncer.go lets several
+//     commits share a sync, and responder.go answers their callers after it. Between transactions, maintenance.go keeps the files small.
 //   - Copies: snapshot.go sees several files at one instant, for package backup. follower.go reads the pages that have changed, for the
 //     continuous backup and for moves.
 //   - Files that are not open: offline.go serves commands outside a node. unopened.go tries the migrations of a release on a copy, and

@@ -36,8 +36,8 @@ import (
 const maxReaders = 8
 
 // MaxOpenFiles is the most file descriptors that one SQLite database uses. Each connection needs two, and so does a backup. The lock
-// file and the index of the write-ahead log need one each.
-const MaxOpenFiles = 2*(maxReaders+1) + 2 + 2
+// file, the index of the write-ahead log and the syncer need one each.
+const MaxOpenFiles = 2*(maxReaders+1) + 2 + 3
 
 // defaultCacheSize is the total page cache in bytes, unless moduledb.DB.LimitCache sets another size.
 const defaultCacheSize = 48 << 20
@@ -47,7 +47,7 @@ const defaultCacheSize = 48 << 20
 //
 // At Open, fileSetup checks or creates the databaseFile, and migrator migrates it. Then
 // writer runs all writes, and a pool of connections serves the reads. Between its transactions the writer runs the checkpointer, the
-// freeSpaceWatcher and the vacuumer, which keep the files small.
+// freeSpaceWatcher and the vacuumer, which keep the files small. The syncer and the responder finish the commits of a busy writer.
 type Engine struct {
 	parts *engine.Parts
 
@@ -57,6 +57,7 @@ type Engine struct {
 
 	file      *databaseFile
 	queue     writeQueue
+	syncer    syncer
 	space     freeSpaceWatcher
 	followers followerSet
 
@@ -84,10 +85,11 @@ func New(parts *engine.Parts) *Engine {
 	e := &Engine{
 		parts:     parts,
 		file:      &databaseFile{module: c.Module, dir: c.Dir, path: store.DatabasePath(c.Dir, c.Module), log: c.Log, progress: &parts.Progress, diskFull: &parts.DiskFull},
-		queue:     writeQueue{module: c.Module, metrics: parts.Gate.Metrics, batchSize: write.MaxBatchSize, requests: make(chan *write.Request, maxQueuedWrites)},
+		queue:     writeQueue{module: c.Module, metrics: parts.Gate.Metrics, requests: make(chan *write.Request, maxQueuedWrites)},
 		space:     freeSpaceWatcher{log: c.Log, diskFull: &parts.DiskFull},
 		followers: followerSet{tail: wal.NewTail()},
 	}
+	e.syncer = syncer{file: e.file, syncFile: (*os.File).Sync}
 	e.filters = filtercheck.New(c.Tenant, c.Twice || c.Testing, c.Log)
 	e.LimitCache(defaultCacheSize)
 	return e
@@ -139,6 +141,8 @@ func (e *Engine) Start(ctx context.Context, bindings []engine.QueryBinder) (err 
 	if e.parts.Config.Tenant != "" {
 		e.filters.Activate(e.parts.Migrations.TakenTableNames())
 	}
+	e.syncer.start()
+	e.writer.responder.start(context.WithoutCancel(ctx))
 	go e.writer.loop(context.WithoutCancel(ctx))
 	return nil
 }
@@ -177,7 +181,7 @@ func (e *Engine) prepareFile(ctx context.Context) (err error) {
 }
 
 // newWriter configures the write connection after the migrations, and returns the writer that uses it. The caller must start the
-// writer's goroutine.
+// goroutines of the writer and its responder.
 func (e *Engine) newWriter(ctx context.Context) (*writer, error) {
 	conn, err := e.writePool.Conn(ctx)
 	if err != nil {
@@ -199,15 +203,20 @@ func (e *Engine) newWriter(ctx context.Context) (*writer, error) {
 	if err := e.space.start(ctx, e.writeConn, e.file.path); err != nil {
 		return nil, err
 	}
+	if err := e.syncer.open(); err != nil {
+		return nil, err
+	}
 	if e.sqlWriter, err = sqldriver.NewSQLiteWriteConn(conn); err != nil {
 		return nil, err
 	}
-	tx := &transaction{conn: e.writeConn, file: e.file, ownership: &e.parts.Ownership, tail: e.followers.tail, runTwice: e.parts.Config.Twice}
+	tx := &transaction{conn: e.writeConn, file: e.file, ownership: &e.parts.Ownership, syncer: &e.syncer, tail: e.followers.tail, runTwice: e.parts.Config.Twice}
 	cp := &checkpointer{file: e.file, conn: e.writeConn, journalPath: sqlitefile.JournalPath(e.file.path)}
 	return &writer{
 		queue: &e.queue, tx: tx, checkpointer: cp, space: &e.space, endedTransactions: &e.endedTransactions, stopped: make(chan struct{}),
-		session:  session{conn: e.writeConn, prepared: e.sqlWriter},
-		vacuumer: &vacuumer{tx: tx, checkpointer: cp, space: &e.space, canShrink: vacuumMode == autoVacuumIncremental, timer: time.NewTimer(vacuumInterval)},
+		syncer:    &e.syncer,
+		responder: &responder{syncer: &e.syncer, ownership: &e.parts.Ownership, space: &e.space, metrics: e.queue.metrics},
+		session:   session{conn: e.writeConn, prepared: e.sqlWriter, separatesWrites: !e.parts.Gate.SharesCommits},
+		vacuumer:  &vacuumer{tx: tx, checkpointer: cp, space: &e.space, canShrink: vacuumMode == autoVacuumIncremental, timer: time.NewTimer(vacuumInterval)},
 	}, nil
 }
 
@@ -240,9 +249,13 @@ func (e *Engine) writeOwnTables(ctx context.Context, fn func(context.Context, sq
 	return e.parts.Gate.Submit(e.parts.Config.Tenant.All().With(ctx), r, e)
 }
 
-// Read runs work, and then checks that no other node has taken over the module.
+// Read runs work, and waits until all that work may have seen is on disk. It then checks that no other node has taken over the module. So
+// the caller may act on the results only after Read has returned.
 func (e *Engine) Read(ctx context.Context, work func(context.Context) error) error {
 	err := work(ctx)
+	if syncErr := e.syncer.awaitSync(ctx); syncErr != nil {
+		return syncErr
+	}
 	if ownershipErr := e.parts.Ownership.Run(ctx); ownershipErr != nil {
 		return ownershipErr // even if work found nothing: the other node's database may have the row
 	}
@@ -263,6 +276,8 @@ func (e *Engine) translateWorkError(err error) error {
 func (e *Engine) Stop(ctx context.Context) error {
 	close(e.queue.requests)
 	<-e.writer.stopped
+	e.writer.responder.stop()
+	e.syncer.stop()
 	e.followers.detachForClose(ctx, e.writer.checkpointer.truncateJournal)
 	if err := e.ReleaseResources(); err != nil {
 		return fmt.Errorf("close storage of %s: %w", e.file.module, err)
@@ -273,6 +288,7 @@ func (e *Engine) Stop(ctx context.Context) error {
 // ReleaseResources closes the connections and releases the file lock. The write connection closes last, because the last connection
 // must remove the journal files, and a read-only connection cannot.
 func (e *Engine) ReleaseResources() error {
+	e.syncer.close()
 	var errs []error
 	if e.readPool != nil {
 		errs = append(errs, e.readPool.Close())
@@ -389,7 +405,9 @@ func (e *Engine) WriteCapacityUsage() (used, limit int) {
 	return len(e.queue.requests), cap(e.queue.requests)
 }
 
-func (e *Engine) SQLReadPool() sqldriver.Pool { return sqldriver.NewSQLitePool(e.readPool) }
+func (e *Engine) SQLReadPool() sqldriver.Pool {
+	return sqldriver.NewSQLitePool(e.readPool, e.syncer.awaitSync)
+}
 
 func (e *Engine) TranslateError(err error) error { return e.file.translateError(err) }
 

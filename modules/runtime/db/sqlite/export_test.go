@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"context"
+	"os"
 	"reflect"
 	"time"
 )
@@ -14,8 +15,9 @@ func engineOf(db storageDB) *Engine {
 	return (*Engine)(reflect.ValueOf(db).Elem().FieldByName("sqlite").UnsafePointer())
 }
 
-// SetBatch sets how many writes of db may share a transaction. It must be called before Open.
-func SetBatch(db storageDB, n int) { engineOf(db).queue.batchSize = n }
+// SetSync replaces the function with which db syncs its journal, at Open and after commits that have not synced. It must be called
+// before Open.
+func SetSync(db storageDB, sync func(*os.File) error) { engineOf(db).syncer.syncFile = sync }
 
 // QueueLimit is the capacity of the write queue.
 const QueueLimit = maxQueuedWrites

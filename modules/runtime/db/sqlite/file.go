@@ -39,7 +39,7 @@ type databaseFile struct {
 	progress          *store.Progress
 	diskFull          *engine.DiskFullReporter
 
-	// corruption holds the first error that reported the file as damaged, lost or replaced. While it is set, nothing is written.
+	// corruption holds the first error that reported the file as damaged, lost, replaced or not synced. While it is set, nothing is written.
 	corruption atomic.Pointer[error]
 	// openSnapshots counts the open snapshots and running ReadChanges calls. While any is open, SQLite cannot reuse the write-ahead
 	// log from its beginning.

@@ -246,6 +246,9 @@ func (f *Follower) loadUnreadPages(ctx context.Context) (err error) {
 	if bytes, _ := f.Pending(); bytes > maxBytesKeptAtClose {
 		return fmt.Errorf("the unread pages take %d MiB, and at most %d MiB are kept", bytes>>20, maxBytesKeptAtClose>>20)
 	}
+	if err := f.engine.syncer.awaitSync(ctx); err != nil {
+		return err
+	}
 	defer f.endRead(ctx)
 	if f.lastSize, err = f.beginRead(ctx); err != nil {
 		return err
@@ -341,8 +344,8 @@ const (
 //
 // The callback must not wait for the network. While it runs, the write-ahead logs grow and the databases cannot close.
 //
-// Errors: ErrChangesLost; Unavailable if a database closes or restarts during a large read; ErrCorrupt; and the errors of read and
-// ctx.
+// Errors: ErrChangesLost; Unavailable if a database closes or restarts during a large read; ErrCorrupt; the error of a failed sync; and
+// the errors of read and ctx.
 func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, read func([]Changes) error) (err error) {
 	sorted := slices.SortedFunc(slices.Values(followers), func(a, b *Follower) int { return cmp.Compare(a.module, b.module) })
 	r := changedPagesReader{followers: followers, limit: maxBytes}
@@ -362,7 +365,9 @@ func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, rea
 	if err := r.beginSnapshots(ctx); err != nil {
 		return err
 	}
-	err = read(r.changes)
+	if err = r.awaitSyncs(ctx); err == nil {
+		err = read(r.changes)
+	}
 	for _, f := range followers {
 		f.changed.FinishReadingPages(err == nil)
 	}
@@ -399,6 +404,16 @@ func (r *changedPagesReader) beginSnapshots(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// awaitSyncs waits until the commits in the snapshots are on disk, so that a copy never holds a commit that its database can still lose.
+func (r *changedPagesReader) awaitSyncs(ctx context.Context) error {
+	for _, f := range r.open {
+		if err := f.engine.syncer.awaitSync(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // blockCommits takes the commit lock of every open database, so that all can be read at one instant. It waits only for running

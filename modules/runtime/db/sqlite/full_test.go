@@ -15,7 +15,7 @@ import (
 
 func TestFullDatabase(t *testing.T) {
 	t.Parallel()
-	p, metrics := storagetest.Params(t.TempDir()), prometheus.NewRegistry()
+	p, metrics := storagetest.SharingParams(t.TempDir()), prometheus.NewRegistry()
 	p.Metrics = metrics
 	s := storagetest.OpenStore(t, p)
 	require.NoError(t, s.Insert(t.Context(), "before", "1"))
@@ -50,7 +50,7 @@ func TestFullDatabase(t *testing.T) {
 
 func TestFullDatabaseTakesTheWholeTransaction(t *testing.T) {
 	t.Parallel()
-	s := storagetest.OpenStore(t, storagetest.Params(t.TempDir()))
+	s := storagetest.OpenStore(t, storagetest.SharingParams(t.TempDir()))
 	s.LimitPages(t, 4)
 	told := s.WriteTogether(t,
 		storagetest.Inserting("small", "1"),

@@ -286,7 +286,7 @@ func (v *vacuumer) runVacuumStep(ctx context.Context) {
 
 // vacuum moves pages from the end of the file into free pages, for at most maxVacuumStep. It reports whether it freed any page.
 func (v *vacuumer) vacuum(ctx context.Context) (freed bool, err error) {
-	if err := v.tx.beginIfWritable(ctx); err != nil {
+	if err := v.tx.beginIfWritable(ctx, syncInCommit); err != nil {
 		return false, err
 	}
 	began := time.Now()

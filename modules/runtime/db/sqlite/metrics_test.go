@@ -13,7 +13,7 @@ import (
 
 func TestMetrics(t *testing.T) {
 	t.Parallel()
-	p, metrics := storagetest.Params(t.TempDir()), prometheus.NewRegistry()
+	p, metrics := storagetest.SharingParams(t.TempDir()), prometheus.NewRegistry()
 	p.Metrics = metrics
 	s := storagetest.OpenStore(t, p)
 	s.WriteTogether(t, storagetest.Inserting("a", "1"), storagetest.Inserting("a", "2"))

@@ -27,7 +27,7 @@ func newOfflineEngine(dataDir, module string) *Engine {
 }
 
 // Peek runs fn with a read-only connection to a module's SQLite file, and sees everything that was committed. A node may have the file
-// open, or may have been killed.
+// open, or may have been killed. The newest commits may not be on disk yet, so use Peek only for estimates and for facts that never change.
 //
 // Errors: fs.ErrNotExist if the data dir has no such file, *ForeignError, *OtherStoreError, *CorruptError, and the errors of fn and
 // ctx.
@@ -203,6 +203,11 @@ func CutStopped(ctx context.Context, engines []*Engine, use func(*Cut) error) (e
 	for _, e := range engines {
 		if err := e.file.checkForOfflineUse(ctx); err != nil {
 			return e.TranslateError(err)
+		}
+		if sqlitefile.FileSize(sqlitefile.JournalPath(e.file.path)) > 0 { // the node was killed, perhaps between a commit and its sync
+			if err := e.syncer.open(); err != nil {
+				return e.TranslateError(err)
+			}
 		}
 		e.parts.Gate.InFlight.Open()
 		s, err := newSnapshot(ctx, e)

@@ -18,8 +18,6 @@ type writeQueue struct {
 	module   string
 	metrics  *write.Metrics
 	requests chan *write.Request
-	// batchSize is the most writes that share one transaction. Only tests set it to anything but write.MaxBatchSize.
-	batchSize int
 	// pause is the current request to pause the writer, or nil.
 	pause atomic.Pointer[pauseRequest]
 }
@@ -27,7 +25,7 @@ type writeQueue struct {
 // submit queues the write r and waits for its result. If ctx ends before the writer goroutine has taken r, submit withdraws r and
 // returns at once.
 func (q *writeQueue) submit(ctx context.Context, r *write.Request) error {
-	// Other writes share the transaction, so the caller's cancellation must not interrupt it.
+	// Other writes may share the transaction, so the caller's cancellation must not interrupt it.
 	r.ResetForRun(ctx)
 	r.Done = make(chan struct{}, 1)
 	r.RunFirst = writeflag.Interruptible.IsSet(ctx)

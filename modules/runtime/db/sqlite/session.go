@@ -14,8 +14,8 @@ type session struct {
 	conn *sqlconn.Pinned
 	// prepared is conn with a cache of prepared statements. It serves the module's *sql.DB.
 	prepared sqldriver.Conn
-	// separatesWrites is true if one write can fail a whole transaction, by a deferred foreign key or a ROLLBACK. Each write then has
-	// its own transaction.
+	// separatesWrites is true if each write has its own transaction. That is so unless the module declares modules.SharedCommits, and also if
+	// one write can fail a whole transaction, by a deferred foreign key or a ROLLBACK. It never becomes false again.
 	separatesWrites bool
 }
 

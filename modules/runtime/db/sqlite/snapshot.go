@@ -53,6 +53,12 @@ func TakeCut(ctx context.Context, engines []*Engine) (_ *Cut, err error) {
 	if err := c.beginSnapshots(ctx); err != nil {
 		return nil, err
 	}
+	// A backup must not hold a commit that its database can still lose. The writers are running again during this wait.
+	for _, e := range engines {
+		if err := e.syncer.awaitSync(ctx); err != nil {
+			return nil, err
+		}
+	}
 	return c, nil
 }
 

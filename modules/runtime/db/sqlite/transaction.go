@@ -21,6 +21,16 @@ import (
 // with others.
 var errTransactionLost = errors.New("the database rolled back the whole transaction")
 
+// syncMode says when a transaction's commit reaches the disk. Its value is the setting of PRAGMA synchronous.
+type syncMode string
+
+const (
+	// syncInCommit makes SQLite sync before the commit becomes visible.
+	syncInCommit syncMode = "FULL"
+	// syncAfterCommit leaves the sync to the syncer.
+	syncAfterCommit syncMode = "NORMAL"
+)
+
 // transaction begins and ends transactions and savepoints on the write connection, with statements that are prepared once.
 //
 // It also guards against a surprise of SQLite. SQLite may roll back a whole transaction in the middle of a statement, for example on a
@@ -33,6 +43,9 @@ type transaction struct {
 	conn      *sqlconn.Pinned
 	file      *databaseFile
 	ownership *engine.OwnershipCheck
+	syncer    *syncer
+	// syncMode is the current setting of conn, or empty if that is unknown.
+	syncMode syncMode
 
 	beginStmt, commitStmt, rollbackStmt, savepointStmt, releaseStmt, undoStmt *sql.Stmt
 
@@ -79,15 +92,15 @@ func (t *transaction) prepare(ctx context.Context) error {
 	})
 }
 
-// beginIfWritable begins a transaction, unless the file is damaged or another node has taken over the module.
-func (t *transaction) beginIfWritable(ctx context.Context) error {
+// beginIfWritable begins a transaction, unless the file is unusable or another node has taken over the module.
+func (t *transaction) beginIfWritable(ctx context.Context, mode syncMode) error {
 	if err := t.file.corruption.Load(); err != nil {
 		return *err
 	}
 	if err := t.ownership.Run(ctx); err != nil {
 		return err
 	}
-	err := t.begin(ctx)
+	err := t.begin(ctx, mode)
 	if sqlitefile.PrimaryResultCode(err) == codes.SQLITE_BUSY {
 		return store.UnavailableError("storage_busy", 1, err, "the storage of module %s is held by another program", t.file.module)
 	}
@@ -95,17 +108,30 @@ func (t *transaction) beginIfWritable(ctx context.Context) error {
 }
 
 // begin begins a transaction. If an earlier rollback has failed and left a transaction open, begin rolls that back first.
-func (t *transaction) begin(ctx context.Context) error {
-	_, err := t.beginStmt.ExecContext(ctx)
+func (t *transaction) begin(ctx context.Context, mode syncMode) error {
+	err := t.beginInMode(ctx, mode)
 	if err != nil {
 		if _, rollbackErr := t.rollbackStmt.ExecContext(ctx); rollbackErr == nil {
-			_, err = t.beginStmt.ExecContext(ctx)
+			err = t.beginInMode(ctx, mode)
 		}
 	}
 	t.rolledBack = false
 	if err == nil {
 		t.tail.TransactionBegan()
 	}
+	return err
+}
+
+// beginInMode sets the mode, which SQLite allows only outside a transaction, and then begins a transaction.
+func (t *transaction) beginInMode(ctx context.Context, mode syncMode) error {
+	if mode != t.syncMode {
+		t.syncMode = ""
+		if _, err := t.conn.ExecContext(ctx, "PRAGMA synchronous = "+string(mode)); err != nil {
+			return err
+		}
+		t.syncMode = mode
+	}
+	_, err := t.beginStmt.ExecContext(ctx)
 	return err
 }
 
@@ -159,6 +185,10 @@ func (t *transaction) mustRunTwice(r *write.Request) bool {
 // commit commits the transaction. If that fails, it rolls back and returns the error, so that no transaction stays open.
 func (t *transaction) commit(ctx context.Context) error {
 	return t.tail.EndTransaction(func() error {
+		if t.syncMode == syncAfterCommit {
+			t.syncer.beforeCommit()
+			defer t.syncer.afterCommit()
+		}
 		t.committing = true
 		_, err := t.commitStmt.ExecContext(ctx)
 		t.committing = false

@@ -19,20 +19,25 @@ import (
 // get this error.
 var errGoexit = errors.New("a write function ended its goroutine")
 
-// writer is the single goroutine that writes to an SQLite file. It takes a batch of writes from the queue, runs them in one
-// transaction, and commits them with one sync. Between transactions it checkpoints the write-ahead log, checks the free disk space,
-// and shrinks the file.
+// writer is the single goroutine that writes to an SQLite file. It commits each write before the next begins, so a write that has locked
+// a row sees all earlier writes through any connection. Between transactions it checkpoints the write-ahead log, checks the free disk
+// space, and shrinks the file.
 //
 // A write takes these steps:
 //
 //  1. Engine.RunWrite rejects the write if the disk is full. Otherwise writeQueue.submit queues it, and the caller waits.
 //  2. writer.loop takes all queued writes as one batch. It never waits for more writes to arrive.
-//  3. writer.runBatch begins a transaction, and transaction.runWrite runs each function and flushes its tallies inside a
-//     savepoint.
-//  4. writer.finishTransaction commits with one sync, calls the storage.AfterCommit functions, and wakes each caller.
+//  3. writer.runTransaction begins a transaction, and transaction.runWrite runs the function and flushes its tallies.
+//  4. writer.finishTransaction commits. If other writes were waiting, it leaves the sync to the syncer, and goes on with them.
+//  5. After the sync, the responder calls the storage.AfterCommit functions, and wakes the caller.
+//
+// If the module declares modules.SharedCommits, the writes of a batch share one transaction instead. Each has a savepoint in it, and the
+// commit syncs by itself.
 type writer struct {
 	queue        *writeQueue
 	tx           *transaction
+	syncer       *syncer
+	responder    *responder
 	session      session
 	checkpointer *checkpointer
 	space        *freeSpaceWatcher
@@ -46,7 +51,7 @@ type writer struct {
 	next           int
 	beganAt        time.Time
 	drained        bool          // set when loop ends normally, and not by runtime.Goexit
-	stopped        chan struct{} // closed when the queue is closed and all its writes have their results
+	stopped        chan struct{} // closed when the queue is closed and all its writes have run
 }
 
 // loop runs transactions until the queue is closed and empty. ctx must not end before that.
@@ -57,13 +62,13 @@ func (w *writer) loop(ctx context.Context) {
 			close(w.stopped)
 			return
 		}
-		// A write function has called runtime.Goexit. Fail its transaction, and continue on a new goroutine.
+		// The module's code has called runtime.Goexit. Fail the open transaction, and continue on a new goroutine.
 		w.finishTransaction(ctx, errGoexit)
 		go w.loop(ctx)
 	}()
 	for w.collectBatch(ctx) {
 		w.queue.pauseIfRequested()
-		w.runBatch(ctx)
+		w.runTransaction(ctx)
 		w.checkpointer.limitJournalSize(ctx, w.beganAt)
 		if nearFull, checked := w.space.checkDiskIfDue(ctx, w.beganAt); checked {
 			w.checkpointer.setDiskNearFull(ctx, nearFull)
@@ -87,7 +92,7 @@ func (w *writer) collectBatch(ctx context.Context) bool {
 		return false
 	}
 	w.batch, w.next = append(w.batch[:0], first), 0
-	for len(w.batch) < w.queue.batchSize {
+	for len(w.batch) < write.MaxBatchSize {
 		select {
 		case r, ok := <-w.queue.requests:
 			if !ok {
@@ -101,8 +106,7 @@ func (w *writer) collectBatch(ctx context.Context) bool {
 	return true
 }
 
-// addToBatch appends a write to the batch for the next transaction. A write with RunFirst is inserted ahead of all writes without that
-// flag.
+// addToBatch appends a write to the batch. A write with RunFirst is inserted ahead of all writes without that flag.
 func (w *writer) addToBatch(r *write.Request) {
 	at := len(w.batch)
 	for r.RunFirst && at > 0 && !w.batch[at-1].RunFirst {
@@ -125,17 +129,26 @@ func (w *writer) nextRequest(ctx context.Context) (*write.Request, bool) {
 	}
 }
 
-// runBatch runs the collected writes in one transaction. If SQLite rolls the transaction back early, the writes that have not run yet
-// are kept for the next transaction.
-func (w *writer) runBatch(ctx context.Context) {
+// runTransaction runs the next write, and as many further writes of the batch as may share its transaction. If SQLite rolls the
+// transaction back early, the writes that have not run yet are kept for the next transaction.
+func (w *writer) runTransaction(ctx context.Context) {
+	// The caller of BeginTx can act on the result of any statement, so that result must not rest on a commit that is not on disk.
+	isBeginTx := w.batch[w.next].Origin == sqldriver.FromBeginTx
+	if isBeginTx {
+		_ = w.syncer.awaitSync(ctx) // after a failed sync, the transaction cannot begin
+	}
 	r := w.claimNextWrite()
 	if r == nil {
 		return
 	}
 	// A single write needs no savepoint, because the whole transaction can be rolled back.
 	alone := !w.nextWriteMayJoin()
+	mode := syncInCommit
+	if !isBeginTx && w.mayShareSync() {
+		mode = syncAfterCommit
+	}
 	w.beganAt = time.Now()
-	fatal := w.tx.beginIfWritable(ctx)
+	fatal := w.tx.beginIfWritable(ctx, mode)
 	for fatal != nil && w.next < len(w.batch) { // the transaction cannot begin, so all writes of the batch fail
 		w.claimNextWrite()
 	}
@@ -148,15 +161,21 @@ func (w *writer) runBatch(ctx context.Context) {
 	w.finishTransaction(ctx, fatal)
 }
 
-// nextWriteMayJoin reports whether the batch has another write that may follow the open transaction's. The caller of BeginTx holds the write
-// lock, and expects all earlier writes to be committed if it reads through the *sql.DB.
-func (w *writer) nextWriteMayJoin() bool {
-	if w.next == len(w.batch) || w.session.separatesWrites {
+// mayShareSync reports whether a sync after the next commit may serve other commits too. Otherwise the commit syncs by itself, and no
+// read has to wait for it.
+func (w *writer) mayShareSync() bool {
+	switch {
+	case !w.session.separatesWrites:
 		return false
+	case w.next < len(w.batch), len(w.queue.requests) > 0:
+		return true
+	default:
+		return !w.syncer.isSynced(w.syncer.lastVisible())
 	}
-	next := w.batch[w.next]
-	return next.Origin != sqldriver.FromBeginTx || next.Gate.SharesCommits
 }
+
+// nextWriteMayJoin reports whether the batch has another write that may follow in the open transaction.
+func (w *writer) nextWriteMayJoin() bool { return w.next < len(w.batch) && !w.session.separatesWrites }
 
 // claimNextWrite takes the next write from the batch, and adds it to w.running. It returns nil if the write's caller has stopped waiting.
 func (w *writer) claimNextWrite() *write.Request {
@@ -187,12 +206,11 @@ func (w *writer) requeueLostWrites() {
 	})
 }
 
-// finishTransaction commits the transaction, and passes each write its result. It rolls back instead if fatal is set or no write has
-// succeeded. A write without an error of its own gets the transaction's error.
+// finishTransaction commits the transaction, and hands its writes to the responder. It rolls back instead if fatal is set or no write has
+// succeeded.
 func (w *writer) finishTransaction(ctx context.Context, fatal error) {
-	succeeded := w.countSucceeded()
 	err := fatal
-	if err == nil && succeeded > 0 {
+	if err == nil && countSucceeded(w.running) > 0 {
 		err = w.tx.commit(ctx)
 	} else {
 		w.tx.rollback(ctx)
@@ -200,29 +218,10 @@ func (w *writer) finishTransaction(ctx context.Context, fatal error) {
 	w.endedTransactions.Add(1)
 	if err != nil && len(w.running) > 1 {
 		w.spareInnocentWrites(err)
-		succeeded = w.countSucceeded()
 	}
-	if err == nil {
-		// The process may have been suspended while another node took over the module. This database is then outdated, and no write
-		// may report a result from it.
-		if err = w.tx.ownership.Run(ctx); err != nil {
-			for _, r := range w.running {
-				r.Err = err
-			}
-		}
-	}
-	w.recordOutcome(succeeded, err)
-	w.answerCallers(err)
-}
-
-// countSucceeded returns how many writes of the transaction have no error of their own.
-func (w *writer) countSucceeded() (succeeded int) {
-	for _, r := range w.running {
-		if r.Err == nil {
-			succeeded++
-		}
-	}
-	return succeeded
+	ended := endedTransaction{writes: w.running, beganAt: w.beganAt, err: err, restsOn: w.syncer.lastVisible()}
+	w.running = nil
+	w.responder.add(ctx, ended)
 }
 
 // spareInnocentWrites is called when a transaction of several writes has failed with err. If one write is to blame, the others are queued
@@ -239,35 +238,4 @@ func (w *writer) spareInnocentWrites(err error) {
 		}
 		w.requeueLostWrites()
 	}
-}
-
-// recordOutcome updates the metrics after a transaction has ended with err. succeeded is the number of its writes without an error of
-// their own.
-func (w *writer) recordOutcome(succeeded int, err error) {
-	m := w.queue.metrics
-	switch {
-	case err != nil:
-		m.Lost.Add(float64(succeeded))
-	case succeeded > 0:
-		w.space.recordCommit()
-		m.Commits.Inc()
-		m.Committed.Add(float64(succeeded))
-	}
-	m.Failed.Add(float64(len(w.running) - succeeded))
-	m.BatchSize.Observe(float64(len(w.running)))
-	m.CommitDuration.Observe(time.Since(w.beganAt).Seconds())
-}
-
-// answerCallers passes each write of a transaction that has ended with err its result.
-func (w *writer) answerCallers(err error) {
-	for i, r := range w.running {
-		if r.Err == nil {
-			r.Err = err
-		}
-		r.RunAfterCommitCallbacks()
-		r.BegunAt = w.beganAt
-		w.running[i] = nil
-		r.SignalDone()
-	}
-	w.running = w.running[:0]
 }

@@ -39,6 +39,13 @@ func Params(dir string) moduledb.Params {
 	}
 }
 
+// SharingParams is like [Params], for a module that declares modules.SharedCommits.
+func SharingParams(dir string) moduledb.Params {
+	p := Params(dir)
+	p.SharedCommits = true
+	return p
+}
+
 func ServerAt(t *testing.T, address string) *moduledb.Server {
 	t.Helper()
 	database, err := postgres.Parse(address)

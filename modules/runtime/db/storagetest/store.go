@@ -102,8 +102,8 @@ func (s Store) All(t require.TestingT, ctx context.Context) (all map[string]stri
 	return all
 }
 
-// BlockWriter keeps the writer busy until the returned function is called, so that what is queued meanwhile shares the next
-// transaction.
+// BlockWriter keeps the writer busy until the returned function is called, so that what is queued meanwhile forms the next
+// batch. With SharingParams, that batch shares a transaction.
 func (s Store) BlockWriter(t testing.TB) (release func()) {
 	t.Helper()
 	busy, let, done := make(chan struct{}), make(chan struct{}), make(chan error)

@@ -67,7 +67,7 @@ func NewMetrics() *Metrics {
 		Retries:   counter("holon_storage_retries_total", "Transactions that the database server had run again, because another one had come first."),
 		BatchSize: histogram("holon_storage_batch_size", "Writes that shared one transaction.",
 			prometheus.ExponentialBuckets(1, 2, 8)),
-		CommitDuration: histogram("holon_storage_commit_duration_seconds", "Time from the begin of a transaction to the end of its commit or rollback.",
+		CommitDuration: histogram("holon_storage_commit_duration_seconds", "Time from the begin of a transaction to the end of its commit or rollback, with the sync.",
 			prometheus.ExponentialBuckets(0.000_1, 2.5, 12)),
 		QueueWait: histogram("holon_storage_queue_wait_seconds", "Time from the queueing of a write to the begin of its transaction.",
 			prometheus.ExponentialBuckets(0.000_01, 4, 11)),

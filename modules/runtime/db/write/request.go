@@ -46,7 +46,7 @@ type Request struct {
 	// MayDelay lets the PostgreSQL driver delay the statements of ExecOne and holon's own. RunsTwice makes the function run once more for a
 	// test.
 	MayDelay, RunsTwice bool
-	// The caller sets QueuedAt. The writer sets BegunAt and Err before it signals Done.
+	// The caller sets QueuedAt. The engine sets BegunAt and Err before it signals Done.
 	QueuedAt, BegunAt time.Time
 	Err               error
 	Done              chan struct{}
@@ -68,8 +68,8 @@ type Request struct {
 	// Session is the write connection that the write function uses, and Slot is its index. Slot is always 0 on SQLite, which has only one.
 	Session Session
 	Slot    int
-	// RunFirst makes the SQLite writer run this write before the others in the same transaction. It is set if the write's statements
-	// can be cancelled, because a cancellation rolls back the whole transaction. IsFirst is set if the write does run first.
+	// RunFirst makes the SQLite writer run this write before the others of its batch. It is set if the write's statements can be cancelled,
+	// because a cancellation rolls back the whole transaction. IsFirst is set if no earlier write shares the transaction.
 	RunFirst, IsFirst bool
 	// trialSpans has the details of a running trial, by the ID of their parent span. It is nil outside [Request.RunTrial].
 	trialSpans map[trace.SpanID]trace.Span
@@ -132,7 +132,7 @@ func (r *Request) Abandon() bool {
 // Requeue lets the writer claim the request again, or its caller abandon it.
 func (r *Request) Requeue() { r.state.Store(requestWaiting) }
 
-// SignalDone wakes the goroutine that waits for this write's result. The writer goroutine must not touch the request afterwards.
+// SignalDone wakes the goroutine that waits for this write's result. The engine must not touch the request afterwards.
 func (r *Request) SignalDone() { r.Done <- struct{}{} }
 
 // RunAndFlushTallies runs the write function, and converts a panic into an error. If the function succeeds, it also writes the changes
@@ -271,6 +271,6 @@ func NotBegunError(module string, err error) error {
 	return fmt.Errorf("write to the storage of %s was not begun: %w", module, err)
 }
 
-// MaxBatchSize is the most writes that share one transaction. It limits how long the first write waits for the last. Larger batches
-// would gain almost nothing from sharing the sync.
+// MaxBatchSize is the most writes that share one transaction, and the most that SQLite's writer takes from its queue at once. It limits how
+// long the first write of a shared transaction waits for the last. Larger batches would gain almost nothing.
 const MaxBatchSize = 128

@@ -13,15 +13,16 @@ const (
 	Upkeep Flag = iota
 	// Interruptible flags a write that may be cancelled in the middle of a statement, such as a write that runs event handlers.
 	//
-	// SQLite batches several writes in one transaction, and a cancelled statement rolls back all of them. So flagged writes run
-	// before the others. The flag also lets a context cancel the statements that the write runs through moduledb.SQL.
+	// With modules.SharedCommits, SQLite runs several writes in one transaction, and a cancelled statement rolls back all of them. So flagged
+	// writes run before the others. The flag also lets a context cancel the statements that the write runs through moduledb.SQL.
 	Interruptible
 	// Priority flags a write that runs queued event handlers. On PostgreSQL it does not queue behind other writes for a session,
 	// and gets a connection first until such work has half of them.
 	Priority
 	// RunsTwiceInTests flags a write whose function has the rules of storage.Transact.
 	RunsTwiceInTests
-	// MayShareCommit flags a write that runs none of the module's code or SQL. It may share a commit without the module's declaration.
+	// MayShareCommit flags a write that runs none of the module's code or SQL. On PostgreSQL it may share a commit without the
+	// module's declaration.
 	MayShareCommit
 	// MayRunLate flags the statements of a handler in a batch. PostgreSQL may get its INSERTs, UPDATEs and DELETEs after they have returned.
 	MayRunLate

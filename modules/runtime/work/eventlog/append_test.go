@@ -120,7 +120,7 @@ func TestLogsOfTwoModulesAreApart(t *testing.T) {
 func TestCommittedInOrder(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
-	var committed []model.Delivery // on the writer's goroutine only
+	var committed []model.Delivery // the callbacks run one at a time
 	var wg sync.WaitGroup
 	for caller := range 16 {
 		wg.Go(func() {

@@ -21,7 +21,7 @@ import (
 // TestInterruptedHandlerSparesOtherWrites ends a handler's context in a statement, for which SQLite rolls back the whole transaction.
 func TestInterruptedHandlerSparesOtherWrites(t *testing.T) {
 	t.Parallel()
-	db, err := moduledb.New(moduledb.Params{Module: "till", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
+	db, err := moduledb.New(moduledb.Params{Module: "till", Dir: t.TempDir(), SharedCommits: true, Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
 		"00001_counts.sql": {Data: []byte("-- +goose Up\nCREATE TABLE counts (n INTEGER);")},
 	}})
 	require.NoError(t, err)
@@ -69,11 +69,19 @@ func TestInterruptedHandlerSparesOtherWrites(t *testing.T) {
 	}
 }
 
-// SQLite syncs handlers together. One whose statement hangs must not cost the handler before it an attempt.
+// A handler whose statement hangs must not cost the handler before it an attempt. Only with shared commits may that handler run again.
 func TestHangingStatementSparesAnEarlierHandler(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	store, err := moduledb.New(moduledb.Params{Module: "till", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
+	t.Run("own transactions", func(t *testing.T) { require.Equal(t, 1, runBeforeHangingHandler(t, false)) })
+	t.Run("shared commits", func(t *testing.T) { require.Equal(t, 2, runBeforeHangingHandler(t, true)) })
+}
+
+// runBeforeHangingHandler queues a quick handler and one that hangs, and returns how often the quick one has run.
+func runBeforeHangingHandler(t *testing.T, sharedCommits bool) (quickRuns int) {
+	t.Helper()
+	const quickInsert = "INSERT INTO counts VALUES (1)"
+	store, err := moduledb.New(moduledb.Params{Module: "till", Dir: t.TempDir(), SharedCommits: sharedCommits, Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
 		"00001_counts.sql": {Data: []byte("-- +goose Up\nCREATE TABLE counts (n INTEGER);")},
 	}})
 	require.NoError(t, err)
@@ -87,6 +95,9 @@ func TestHangingStatementSparesAnEarlierHandler(t *testing.T) {
 			_, err := inbox.HandleOne(t.Context(), model.Receipt{Event: statement}, func(ctx context.Context) error {
 				ctx, cancel := context.WithTimeout(ctx, timeout)
 				defer cancel()
+				if statement == quickInsert {
+					quickRuns++
+				}
 				_, err := db.ExecContext(ctx, statement)
 				return err
 			})
@@ -98,8 +109,8 @@ func TestHangingStatementSparesAnEarlierHandler(t *testing.T) {
 		return result
 	}
 	var quick, endless <-chan error
-	require.NoError(t, storage.Transact(t.Context(), db, func(context.Context) error { // so that both share the next transaction
-		quick = enqueue("INSERT INTO counts VALUES (1)", time.Minute)
+	require.NoError(t, storage.Transact(t.Context(), db, func(context.Context) error { // so that both are in the next batch
+		quick = enqueue(quickInsert, time.Minute)
 		endless = enqueue("INSERT INTO counts WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n+1 FROM c) SELECT n FROM c WHERE n < 0", time.Second)
 		return nil
 	}))
@@ -108,4 +119,5 @@ func TestHangingStatementSparesAnEarlierHandler(t *testing.T) {
 	var rows int
 	require.NoError(t, db.QueryRowContext(t.Context(), "SELECT count(*) FROM counts").Scan(&rows))
 	require.Equal(t, 1, rows)
+	return quickRuns
 }

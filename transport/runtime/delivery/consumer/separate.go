@@ -38,7 +38,7 @@ type separateWriter struct {
 func newSeparateWriter(ports *model.Ports, goroutines *wake.InFlight) *separateWriter {
 	w := &separateWriter{inbox: ports.Inbox, isChained: ports.Shared}
 	if !ports.Shared {
-		w.callQueue = newCallQueue(sqliteBatchSize, goroutines, w.run) // SQLite syncs them together
+		w.callQueue = newCallQueue(sqliteBatchSize, goroutines, w.run) // they commit one by one, and share a sync
 		return w
 	}
 	w.callQueue = newCallQueue(1, goroutines, w.run)

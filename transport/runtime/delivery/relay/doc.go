@@ -27,8 +27,8 @@
 // even if their own event key is not blocked. After a start, the relay has to read all open deliveries.
 //
 // On SQLite, the storage passes new deliveries to [Relay.OnCommit] in the order of commits, because reading them back would cost as much as
-// inserting them. The cost is that this callback runs on the writer's goroutine, and must never block. The cursorReader reads the log only
-// after a start, after the queue was full, and for a periodic check.
+// inserting them. The cost is that this callback delays the responses to later writes, and must never block. The cursorReader reads the log
+// only after a start, after the queue was full, and for a periodic check.
 //
 // # Several nodes on PostgreSQL
 //

@@ -86,7 +86,7 @@ func WriterDSN(path string) string {
 		"mode":          {"rw"},
 		"_txlock":       {"immediate"},
 		"_journal_mode": {"WAL"},
-		"_synchronous":  {"FULL"}, // with NORMAL, a power loss would lose the last commits
+		"_synchronous":  {"FULL"}, // the writer switches to NORMAL only for commits that it syncs in another way
 		"_foreign_keys": {"0"},
 		"_pragma": {
 			"cache_size(-4096)", // 4 MiB, and as much again for each sort
