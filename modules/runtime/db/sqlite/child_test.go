@@ -35,6 +35,16 @@ func runChild(part string, args []string) int {
 	if part == "write" {
 		childWrites(s)
 	}
+	if witness := witnesses[part]; witness != nil {
+		childWitnesses(s, witness)
+	}
+	if part == "newest" {
+		id, err := witnesses["query"](context.Background(), s)
+		if err != nil {
+			panic(err)
+		}
+		fmt.Println(id)
+	}
 	if part == "quota" {
 		for writeAndPrint(s) {
 		}
