@@ -174,12 +174,12 @@ func benchmarkReads(b *testing.B, s storagetest.Store) {
 //
 // The table shows the CPU time for one row, and its ratio to the time of the bound query. On PostgreSQL the time includes the server's. The
 // figures are the process time of `go test -run '^$' -bench SQL ./modules/storage`, with 16 callers on 2 busy cores of an AMD EPYC.
-// Runs differ by up to a third.
+// Runs differ by up to a third. BenchmarkWrite measures the inserts on SQLite, whose cost depends on modules.SharedCommits.
 //
 //	                                     SQLite       PostgreSQL
 //	a read by primary key                20 µs, 1.7×  165 µs, 1.2×
-//	an insert, by itself or in Transact  40 µs, 1.2×  285 µs, no more than bound
-//	an insert in BeginTx                 60 µs, 1.8×  440 µs, 1.4×
+//	an insert, by itself or in Transact               285 µs, no more than bound
+//	an insert in BeginTx                              440 µs, 1.4×
 func BenchmarkSQL(b *testing.B) {
 	const body = `SELECT body FROM notes WHERE id = $1`
 	text := strings.Repeat("x", 280)
