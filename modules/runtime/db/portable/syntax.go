@@ -97,13 +97,18 @@ func (n *node) is(keywords ...string) bool { return sqlscan.IsOneOf(n.text, keyw
 func (n *node) isName() bool {
 	return nameStartPattern.MatchString(n.text) && !strings.HasSuffix(n.text, "'")
 }
-func (n *node) isNumber() bool { return wholeNumber.MatchString(n.text) }
+func (n *node) isNumber() bool {
+	return n.text != "" && n.text[0] <= '9' && wholeNumber.MatchString(n.text)
+}
 func (n *node) isString() bool {
 	return len(n.text) > 1 && n.text[0] == '\'' && strings.HasSuffix(n.text, "'")
 }
 
 // name returns the last two parts of a name such as main.notes.title, in lower case and without quotes.
 func (n *node) name() (qualifier, name string) {
+	if !strings.ContainsAny(n.text, ".\"`['") {
+		return "", strings.ToLower(n.text)
+	}
 	if n.isString() { // SQLite takes a string for a name where it expects one
 		return "", strings.ToLower(unquote(n))
 	}

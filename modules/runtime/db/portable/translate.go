@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
+
+	"holon/modules/runtime/db/sqlscan"
 )
 
 // Module tells the translator about the tables of a portable module.
@@ -19,6 +22,21 @@ type Module struct {
 func (m Module) isOwnTable(name string) bool {
 	prefix, _, hasPrefix := strings.Cut(name, "_")
 	return hasPrefix && slices.Contains([]string{"holon", "sqlite", "pragma"}, prefix) || slices.Contains(m.OwnTables, name)
+}
+
+// worksOnOwnTable reports whether the first table of a statement is holon's or SQLite's. That saves such statements the parser.
+func (m Module) worksOnOwnTable(sql string) bool {
+	var earlier, previous string
+	for _, token := range sqlscan.Tokens(sql) {
+		switch {
+		case sqlscan.IsOneOf(token, "WITH", "CREATE"): // a query or a column may have the name of such a table
+			return false
+		case sqlscan.IsOneOf(previous, "FROM", "INTO", "UPDATE") && !sqlscan.IsOneOf(earlier, "DISTINCT"):
+			return m.isOwnTable(sqlscan.Name(token))
+		}
+		earlier, previous = previous, token
+	}
+	return false
 }
 
 // catalog returns the statement that has created a table or a view, or "" if there is none with that name.
@@ -61,6 +79,9 @@ func newTranslator(m Module, c catalog) *translator {
 
 // translate translates one statement. It returns only the errors of the catalog.
 func (m Module) translate(sql string, c catalog) (translation, error) {
+	if m.worksOnOwnTable(sql) {
+		return translation{sql: sql}, nil
+	}
 	t := newTranslator(m, c)
 	translated := t.translate(sql)
 	for number, p := range t.parameters {
@@ -108,10 +129,31 @@ func (t *translator) relation(name string) []value {
 	t.relations[name] = nil // a view may refer to itself
 	definition, err := t.catalog(name)
 	t.err = cmp.Or(t.err, err)
-	statement, _ := parse(definition)
-	t.relations[name] = t.definition(statement)
-	t.namesOwnTable = false // only a view has named one
+	t.relations[name] = t.declaredColumns(definition)
 	return t.relations[name]
+}
+
+// tableColumns caches the columns of tables by their tableKey, because reading a definition takes longer than translating most statements.
+var tableColumns sync.Map
+
+type tableKey struct {
+	definition            string
+	hasPostgresMigrations bool
+}
+
+// declaredColumns returns the columns of a stored definition. The caller must not change them.
+func (t *translator) declaredColumns(definition string) []value {
+	key := tableKey{definition, t.module.HasPostgresMigrations}
+	if columns, found := tableColumns.Load(key); found {
+		return columns.([]value)
+	}
+	statement, _ := parse(definition)
+	columns := t.definition(statement)
+	t.namesOwnTable = false          // only a view has named one
+	if statement.at(1).is("TABLE") { // the columns of a view depend on other definitions
+		tableColumns.Store(key, columns)
+	}
+	return columns
 }
 
 // query translates a statement that reads or writes rows, and returns the columns of its result. outer is nil except for a subquery, and

@@ -238,39 +238,36 @@ func (u *upgrade) convertRows(ctx context.Context, t storedTable) error {
 	table := sqlconn.QuoteName(t.name)
 	isOutdated := "0 IN (" + strings.Join(isCurrent, ", ") + ")" // a chain of ORs would be too deep for a wide table
 	convert := fmt.Sprintf("UPDATE OR IGNORE %s SET %s WHERE %s", table, strings.Join(assignments, ", "), isOutdated)
-	outdated, err := u.countOutdated(ctx, t, isOutdated)
-	if outdated == 0 || err != nil {
-		return err
+	findOutdated := fmt.Sprintf("SELECT 1 FROM %s WHERE %s LIMIT 1", table, isOutdated)
+	found, err := u.listRows(ctx, findOutdated, "")
+	if found != "" {
+		_, err = u.tx.ExecContext(ctx, convert)
 	}
-	if _, err := u.tx.ExecContext(ctx, convert); err != nil {
-		return err
+	if found != "" && err == nil {
+		found, err = u.listRows(ctx, findOutdated, "")
 	}
-	if outdated, err = u.countOutdated(ctx, t, isOutdated); outdated == 0 || err != nil {
-		return err
+	switch {
+	case err != nil:
+		return u.withFailingRow(ctx, t, isOutdated, err)
+	case found != "":
+		return u.findMisfits(ctx, t, t.rules(isOutdated))
 	}
-	return u.findMisfits(ctx, t, t.rules(isOutdated))
+	return nil
 }
 
-// countOutdated counts the rows that fulfill a condition. If the condition fails on a row, as with a division by zero, the error names it.
-func (u *upgrade) countOutdated(ctx context.Context, t storedTable, isOutdated string) (outdated int, err error) {
+// withFailingRow adds to err the first row on which a condition fails, as with a division by zero.
+func (u *upgrade) withFailingRow(ctx context.Context, t storedTable, condition string, err error) error {
 	names, values := t.keyColumns()
 	from := " FROM " + sqlconn.QuoteName(t.name) + " NOT INDEXED"
 	var passed int
-	var isRowOutdated sql.NullBool
-	err = sqlrows.ForEach(ctx, u.tx, "SELECT "+isOutdated+from, nil, []any{&isRowOutdated}, func() {
-		passed++
-		if isRowOutdated.Bool {
-			outdated++
-		}
-	})
-	if err == nil {
-		return outdated, nil
+	if sqlrows.ForEach(ctx, u.tx, "SELECT "+condition+from, nil, []any{new(any)}, func() { passed++ }) == nil {
+		return err
 	}
-	key, keyErr := u.listRows(ctx, fmt.Sprintf("SELECT %s%s LIMIT 1 OFFSET %d", values, from, passed), "")
-	if keyErr != nil || key == "" {
-		return 0, err
+	key, _ := u.listRows(ctx, fmt.Sprintf("SELECT %s%s LIMIT 1 OFFSET %d", values, from, passed), "") // err is more useful
+	if key == "" {
+		return err
 	}
-	return 0, fmt.Errorf("a CHECK or a generated column fails on the row with %s %s: %w. Add a migration that mends such rows, "+
+	return fmt.Errorf("a CHECK or a generated column fails on the row with %s %s: %w. Add a migration that mends such rows, "+
 		"or that divides by nullif(x, 0)", names, key, err)
 }
 
