@@ -119,7 +119,10 @@ func (s sqlTarget) run(ctx context.Context, statements []generatedStatement, use
 func TestSameResultsAlone(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	requireSameResults(t, 1, 600)
+	succeeded := requireSameResults(t, 1, 800)
+	for i, template := range statementTemplates {
+		require.True(t, succeeded[i], "this statement has always failed, and so shows nothing: %s", template)
+	}
 }
 
 func TestSameResultsAloneWithManySeeds(t *testing.T) {
@@ -130,10 +133,11 @@ func TestSameResultsAloneWithManySeeds(t *testing.T) {
 	}
 }
 
-func requireSameResults(t *testing.T, seed uint64, steps int) {
+// requireSameResults returns which of the templates have succeeded at least once.
+func requireSameResults(t *testing.T, seed uint64, steps int) (succeeded map[int]bool) {
 	targets := openTargets(t, ledgerSchema)
 	g := statementGenerator{rand.New(rand.NewPCG(seed, 0))}
-	succeeded := make(map[int]bool)
+	succeeded = make(map[int]bool)
 	for step := range steps {
 		statements := []generatedStatement{g.statement()}
 		for g.IntN(5) == 0 {
@@ -150,9 +154,7 @@ func requireSameResults(t *testing.T, seed uint64, steps int) {
 			succeeded[statement.template] = succeeded[statement.template] || wantErr == nil
 		}
 	}
-	for i, template := range statementTemplates {
-		require.True(t, succeeded[i], "this statement has always failed, and so shows nothing: %s", template)
-	}
+	return succeeded
 }
 
 // TestSameResultsWithEightCallers has each caller lock rows by writing them, read them inside or outside its transaction, and write what it

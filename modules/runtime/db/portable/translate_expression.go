@@ -94,7 +94,10 @@ func (t *translator) expression(ns nodes, s *scope) value {
 			left = cmp.Or(left, &operand)
 			continue
 		}
+		previous := ns.at(p.next - 1)
 		switch connective := p.take(); {
+		case connective.is("LIKE", "ILIKE") && !startsOperand(previous) && !previous.is("NOT"): // it is the function like
+			left = nil
 		case connective.is("LIKE", "ILIKE") && left != nil && startsOperand(p.peek()):
 			p.like(*left, connective)
 			left = nil

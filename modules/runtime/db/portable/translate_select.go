@@ -195,11 +195,11 @@ func (s *scope) allColumns(qualifier string) (columns []value) {
 // cutAlias splits a result into its expression and its name. The AS between them is optional.
 func cutAlias(item nodes) (expression nodes, alias string) {
 	last := len(item) - 1
+	isAlias := item[last].isString() || item[last].isName() && startsOperand(item[last]) && !item[last].is("CASE")
 	switch previous := item.at(last - 1); {
 	case previous.is("AS"):
 		return item[:last-1], item.nameAt(last)
-	case last > 0 && item[last].isName() && startsOperand(item[last]) && !item[last].is("CASE") && startsOperand(previous) &&
-		!previous.is("+", "-", "COLLATE", "OVER"):
+	case isAlias && startsOperand(previous) && !previous.is("+", "-", "COLLATE", "OVER"):
 		return item[:last], item.nameAt(last)
 	}
 	return item, ""

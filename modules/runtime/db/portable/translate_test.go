@@ -129,6 +129,7 @@ func FuzzTranslate(f *testing.F) {
 		"SELECT sum(price) FILTER (WHERE id) OVER (PARTITION BY due ORDER BY due ROWS 1 PRECEDING), CAST(due AS date), like('a', 'b') FROM bills",
 		"CREATE TRIGGER t AFTER DELETE ON bills WHEN OLD.price * 2 > 1 BEGIN DELETE FROM bills WHERE (id, due) IN (VALUES (1, '2026-01-01')); END",
 		"ALTER TABLE bills ADD COLUMN twice numeric_text(9,2) AS (price * 2) CHECK (twice > -0.5)",
+		"SELECT id 'a', id > like('a', 'b'), 1.5 'b' FROM bills UNION SELECT 1, 2, price FROM bills",
 		"SELECT CAST(AS uuid), CAST(b", "CREATE TABLE t (", "UPDATE bills SET", "WITH", "SELECT , FROM JOIN ( ORDER",
 	} {
 		f.Add(statement)
