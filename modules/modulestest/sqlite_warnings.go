@@ -2,8 +2,8 @@ package modulestest
 
 import "testing"
 
-// reportSQLiteWarnings fails the test for each statement that would have had another result on PostgreSQL, because of a missing filter for its
-// tenant. The node has logged it too, but tests usually discard that log.
+// reportSQLiteWarnings fails the test for each statement that would have had another result on PostgreSQL, because of a missing filter for
+// its tenant. The node has logged it too, but tests usually discard that log.
 func reportSQLiteWarnings(t *testing.T, nodes []*holonNode) {
 	for _, u := range nodes {
 		for _, store := range u.host.Stores() {

@@ -1,5 +1,5 @@
-// Package sqlprogram is a program whose modules run the SQL that they are sent. The tests of releases compile it with release 0.6 too, so it
-// may use only what both have.
+// Package sqlprogram is a program whose modules run the SQL that they are sent. The tests of releases compile it with release 0.6 too, so
+// it may use only what both have.
 package sqlprogram
 
 import (

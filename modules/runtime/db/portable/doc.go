@@ -8,16 +8,16 @@
 //   - Migrations. [RewriteForSQLite] rewrites the files before goose reads them (migrations.go), and [AdaptColumnsToSQLite] their columns
 //     (adapt.go). An adapted column has a type that ends in _text, such as timestamptz_text. SQLite then stores text without converting it,
 //     and the name shows the PostgreSQL type. [WithoutRowSecurity] removes the policies of a module with tenants (row_security.go).
-//   - Types. [CheckTypes] refuses a column that SQLite would mishandle (foreign_types.go), and [Column.PortabilityProblem] describes one that
-//     PostgreSQL would (types.go). values.go checks and converts a value for its type, with time.go and decimal.go.
+//   - Types. [CheckTypes] refuses a column that SQLite would mishandle (foreign_types.go), and [Column.PortabilityProblem] describes one
+//     that PostgreSQL would (types.go). values.go checks and converts a value for its type, with time.go and decimal.go.
 //   - Statements. [Module.WrapConnector] translates each statement as it is prepared, and converts its arguments (driver.go) and results
-//     (rows.go). syntax.go groups the tokens, and the files translate*.go find the types of the values and edit the text. The new text calls the
-//     SQL functions of functions.go and arithmetic.go.
+//     (rows.go). syntax.go groups the tokens, and the files translate*.go find the types of the values and edit the text. The new text
+//     calls the SQL functions of functions.go and arithmetic.go.
 //   - Older files. [Module.ApplyRules] converts a file that was written without these rules (upgrade.go).
 //
 // Database files contain the adapted declarations, the translated definitions and the text of the values, so all three are a stored format.
 //
-// The aim is one set of migrations and queries for both engines, written in PostgreSQL's types. Triggers could check and round written values
-// without a translator, but only after the constraints have seen them, and could not make a sum exact. The cost is a small SQL parser, and
-// that other programs cannot use a definition which calls the functions.
+// The aim is one set of migrations and queries for both engines, written in PostgreSQL's types. Triggers could check and round written
+// values without a translator, but only after the constraints have seen them, and could not make a sum exact. The cost is a small SQL
+// parser, and that other programs cannot use a definition which calls the functions.
 package portable

@@ -22,7 +22,8 @@ type foreignColumn struct {
 	typ               ColumnType
 }
 
-// isForeign reports whether only PostgreSQL has the type, and SQLite would mishandle it. SQLite does have a NUMERIC, but none with a precision.
+// isForeign reports whether only PostgreSQL has the type, and SQLite would mishandle it. SQLite does have a NUMERIC, but none with a
+// precision.
 func (t ColumnType) isForeign() bool {
 	family := familyByType[t.Name]
 	return family == familySerial || family == familyTimestampTZ || family == familyDecimal && t.Size > 0 || t.Name == "jsonb" ||

@@ -8,8 +8,8 @@ import (
 	"holon/modules/runtime/db/sqlscan"
 )
 
-// node is a part of a statement: a keyword, a name with its qualifiers, a literal, an operator, or a group. A group reaches from "(" to ")",
-// or from CASE to END. The translator edits the nodes in place, and leaves all other text as it is.
+// node is a part of a statement: a keyword, a name with its qualifiers, a literal, an operator, or a group. A group reaches from "(" to
+// ")", or from CASE to END. The translator edits the nodes in place, and leaves all other text as it is.
 type node struct {
 	// lead is the space and the comments before text.
 	lead, text string

@@ -56,8 +56,8 @@ type parameter struct {
 	target string
 }
 
-// translator translates one statement. It is not a validator: it follows the structure of SELECT, INSERT, UPDATE, DELETE and CREATE as far as
-// it needs to know the types of values, and passes over the rest.
+// translator translates one statement. It is not a validator: it follows the structure of SELECT, INSERT, UPDATE, DELETE and CREATE as far
+// as it needs to know the types of values, and passes over the rest.
 type translator struct {
 	module  Module
 	catalog catalog

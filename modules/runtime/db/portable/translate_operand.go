@@ -278,8 +278,8 @@ func (t *translator) refreshedCheck(call value, typeName *node, origin string) v
 	return call
 }
 
-// cast translates CAST(x AS type). Untranslated, SQLite would cast a time to the number 2026, and any text to the integer 0. Queries contain
-// casts also because sqlc needs them to infer the type of a parameter or a result.
+// cast translates CAST(x AS type). Untranslated, SQLite would cast a time to the number 2026, and any text to the integer 0. Queries
+// contain casts also because sqlc needs them to infer the type of a parameter or a result.
 func (p *operandParser) cast(ns nodes) value {
 	operand, target := ns[1].inner.cut("AS")
 	declared := ParseColumnType(target.words())

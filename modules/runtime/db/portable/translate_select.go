@@ -255,8 +255,8 @@ func (t *translator) columnsOf(n *node, s *scope) []value {
 	return t.relation(name)
 }
 
-// orderBy translates the nodes after ORDER. PostgreSQL sorts NULL after all values, and SQLite before them. A term that is never NULL stays as
-// it is, because SQLite can use an index for only one term with NULLS LAST.
+// orderBy translates the nodes after ORDER. PostgreSQL sorts NULL after all values, and SQLite before them. A term that is never NULL stays
+// as it is, because SQLite can use an index for only one term with NULLS LAST.
 func (t *translator) orderBy(ns nodes, results []value, s *scope) {
 	for _, term := range ns.skip("BY").split(",") {
 		expression, _ := term.cut("ASC", "DESC", "NULLS")

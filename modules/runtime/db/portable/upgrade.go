@@ -45,8 +45,8 @@ type upgrade struct {
 }
 
 // ApplyRules makes a file that was written without the rules of a portable module follow them. It translates the stored definitions, builds
-// the indexes that thereby change, and converts the stored values. tx must be on a plain connection, with foreign keys off. If rows do not pass,
-// the error names them. After any error the caller must roll tx back.
+// the indexes that thereby change, and converts the stored values. tx must be on a plain connection, with foreign keys off. If rows do not
+// pass, the error names them. After any error the caller must roll tx back.
 func (m Module) ApplyRules(ctx context.Context, tx *sql.Tx) error {
 	u := upgrade{module: m, tx: tx}
 	if err := u.readObjects(ctx); err != nil {
@@ -104,8 +104,8 @@ func (u *upgrade) definitionOf(name string) (string, error) {
 	return "", nil
 }
 
-// replaceDefinitions drops the indexes that change, and all triggers, which must not fire for converted rows. It writes the translated tables
-// and views into the catalog, so that no table is copied.
+// replaceDefinitions drops the indexes that change, and all triggers, which must not fire for converted rows. It writes the translated
+// tables and views into the catalog, so that no table is copied.
 func (u *upgrade) replaceDefinitions(ctx context.Context) error {
 	var version int64
 	if err := u.tx.QueryRowContext(ctx, "PRAGMA schema_version").Scan(&version); err != nil {

@@ -19,8 +19,8 @@ import (
 const createLapseTrigger = `CREATE TRIGGER IF NOT EXISTS holon_rules_lapse AFTER UPDATE OF settled_at ON holon_store
 	WHEN NEW.probed_at IS OLD.probed_at BEGIN DELETE FROM holon_needs WHERE part = '` + migrate.RulesPart + `' AND version = 0; END`
 
-// withPortableRules makes the file of a portable module follow the rules of package portable, and calls runMigrations. If stored rows do not
-// pass, only a pending migration of the module can mend them. Without one, withPortableRules fails and changes nothing.
+// withPortableRules makes the file of a portable module follow the rules of package portable, and calls runMigrations. If stored rows do
+// not pass, only a pending migration of the module can mend them. Without one, withPortableRules fails and changes nothing.
 func (m *migrator) withPortableRules(ctx context.Context, hasPending bool, runMigrations func() error) error {
 	if !m.migrations.IsPortable() {
 		return runMigrations()
@@ -89,7 +89,8 @@ func (m *migrator) applyRules(ctx context.Context) error {
 	})
 }
 
-// recordUseOfFunctions keeps release 0.6 from writing to the file if an index, constraint, view or trigger needs the functions of the rules.
+// recordUseOfFunctions keeps release 0.6 from writing to the file if an index, constraint, view or trigger needs the functions of the
+// rules.
 func (m *migrator) recordUseOfFunctions(ctx context.Context, db sqlconn.DBTX) error {
 	var definition string
 	var isNeeded bool

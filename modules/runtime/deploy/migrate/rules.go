@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// RulesPart is the row of holon_needs in an SQLite file whose values and definitions follow the rules of package portable. Its version is 0
-	// while a release without those rules may still write to the file, and otherwise that of the rules.
+	// RulesPart is the row of holon_needs in an SQLite file whose values and definitions follow the rules of package portable. Its version is
+	// 0 while a release without those rules may still write to the file, and otherwise that of the rules.
 	RulesPart = "the rules for portable modules"
 	// Rules is the version of this release's rules.
 	Rules = 1
