@@ -9,6 +9,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/systemtest/testdata/sqlprogram"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // sqlReleases runs testdata/sqlprogram with release 0.6 and with this one.
@@ -58,6 +59,7 @@ func (r sqlReleases) refusedStart(binary, dir string) string {
 }
 
 func TestPortableRulesAfterAnUpgrade(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	old := buildTestProgram(t, "0.6", "sqlprogram", "Main(%q)")
 	const people = `CREATE TABLE people (id bigserial PRIMARY KEY, name text NOT NULL, code varchar(3));

@@ -250,7 +250,7 @@ func TestTypesThatOnlyPostgresHasAreRefused(t *testing.T) {
 	migrations["00003_c.sql"] = storagetest.Migration(`CREATE TABLE c (id bigserial PRIMARY KEY, price NUMERIC(20, 2), tags text[], n numeric);
 		ALTER TABLE a ADD COLUMN at timestamp with time zone`)
 	err := open()
-	require.ErrorContains(t, err, "00003_c.sql: column c.id has the type bigserial, which only PostgreSQL has: SQLite does not fill it")
+	require.ErrorContains(t, err, "00003_c.sql: column c.id has the type bigserial: SQLite does not fill it")
 	require.ErrorContains(t, err, `declare it bigserial PRIMARY KEY in a migration with the line "-- +holon portable"`)
 	for _, column := range []string{"c.price", "c.tags", "a.at"} {
 		require.ErrorContains(t, err, "column "+column+" has")
@@ -262,8 +262,8 @@ func TestTypesThatOnlyPostgresHasAreRefused(t *testing.T) {
 		ALTER TABLE a RENAME COLUMN at TO old; ALTER TABLE a ADD COLUMN at timestamptz; ALTER TABLE a DROP COLUMN old;`)
 	require.NoError(t, open(), "a later migration replaces the columns")
 
-	migrations["00005_d.sql"] = storagetest.Migration("CREATE TABLE d (id serial PRIMARY KEY);")
-	require.ErrorContains(t, open(), "00005_d.sql: column d.id", "each file of a portable module needs the line")
+	migrations["00005_d.sql"] = storagetest.Migration("CREATE TABLE d (amount numeric);")
+	require.ErrorContains(t, open(), "00005_d.sql: column d.amount", "each file of a portable module needs the line")
 }
 
 func TestTriggerFollowsARebuiltTable(t *testing.T) {

@@ -30,25 +30,37 @@ func (t ColumnType) isForeign() bool {
 		strings.HasSuffix(t.Name, "]") || slices.Contains(foreignTypes, t.Name)
 }
 
-// CheckTypes refuses pending migrations that would leave a column with a type that only PostgreSQL has. files must come from
-// [RewriteForSQLite], and pending has the names of the migrations in order.
+// needsEmulation reports whether the type has its behavior of PostgreSQL only in a migration with the directive.
+func (t ColumnType) needsEmulation() bool {
+	return slices.Contains([]typeFamily{familyTimestamp, familyDate, familyDecimal, familyJSON}, familyByType[t.Name])
+}
+
+// CheckTypes refuses pending migrations that would leave a column with a type that only PostgreSQL has. Once the module is portable, it
+// also refuses those that SQLite has in another way, such as date, in a file without the directive.
+//
+// files must come from [RewriteForSQLite]. all has the names of the module's migrations in order, and pending those that have not run.
 //
 // A column does not count if a later one of them drops it. So a module that has converted its columns can still make a fresh database.
-func CheckTypes(files fs.FS, pending []string) error {
+func CheckTypes(files fs.FS, all, pending []string) error {
 	var columns []foreignColumn
-	for _, file := range pending {
+	var isPortable bool
+	for _, file := range all {
 		text, err := fs.ReadFile(files, file)
+		isPortable = isPortable || hasPortableDirective(string(text))
+		if !slices.Contains(pending, file) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
 		for _, statement := range sqlscan.Statements(UpSection(string(text))) {
-			columns = append(afterRemovals(columns, statement), foreignColumnsOf(file, statement)...)
+			columns = append(afterRemovals(columns, statement), foreignColumnsOf(file, statement, isPortable)...)
 		}
 	}
 	var errs []error
 	for _, c := range columns {
 		effect, remedy := Column{Type: c.typ}.PortabilityProblem(true)
-		errs = append(errs, fmt.Errorf("%s: column %s.%s has the type %s, which only PostgreSQL has: %s; %s", c.file, c.table, c.name,
+		errs = append(errs, fmt.Errorf("%s: column %s.%s has the type %s: %s; %s", c.file, c.table, c.name,
 			c.typ.Name, effect, remedy))
 	}
 	if errs == nil {
@@ -58,9 +70,9 @@ func CheckTypes(files fs.FS, pending []string) error {
 		"docs/reference/column-types.md shows how", errors.Join(errs...))
 }
 
-func foreignColumnsOf(file, statement string) (columns []foreignColumn) {
+func foreignColumnsOf(file, statement string, isPortable bool) (columns []foreignColumn) {
 	for _, c := range declaredColumns(tokenize(statement)) {
-		if typ := ParseColumnType(c.typ.join(" ")); typ.isForeign() {
+		if typ := ParseColumnType(c.typ.join(" ")); typ.isForeign() || isPortable && typ.needsEmulation() {
 			columns = append(columns, foreignColumn{file, sqlscan.Name(c.table), sqlscan.Name(c.name), typ})
 		}
 	}

@@ -80,7 +80,10 @@ func (m *migrator) applyAllPending(ctx context.Context, histories []migrate.Hist
 		for _, source := range pending {
 			ownPending = append(ownPending, source.Path)
 		}
-		if err := cmp.Or(err, portable.CheckTypes(m.migrations.SQLiteFiles(m.migrations.ModuleFiles), ownPending)); err != nil {
+		if files := m.migrations.ModuleFiles; ownPending != nil {
+			err = portable.CheckTypes(m.migrations.SQLiteFiles(files), migrate.SortedMigrations(files), ownPending)
+		}
+		if err != nil {
 			return fmt.Errorf("migrate %s: %w", m.migrations.Module, err)
 		}
 	}
