@@ -91,7 +91,7 @@ func TestValuesThatDoNotFit(t *testing.T) {
 				run := modulestest.Client[valueClient](n, "thing", contract.Gateway)
 				_, err := run(t.Context(), name)
 				require.Equal(t, want, status.CodeOf(err), "%v", err)
-				if want == status.Invalid {
+				if want == status.Invalid && name != "NUL" {
 					require.Equal(t, "value_does_not_fit", status.From(err).Reason)
 				}
 			})

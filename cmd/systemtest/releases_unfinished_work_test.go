@@ -254,7 +254,8 @@ func checkWorkshop(t *testing.T, program nodetest.Program, dir string, args []st
 	all := report.Findings
 	report.Findings = nil
 	for _, f := range all {
-		if f.Level != "unchecked" { // the program has no modules.NeedsValues
+		appliesRules := f.Level == release.Handled && strings.Contains(f.Change, "PostgreSQL's rules")
+		if f.Level != release.Unchecked && !appliesRules { // the program has no modules.NeedsValues
 			report.Findings = append(report.Findings, f)
 		}
 	}

@@ -140,7 +140,8 @@ func TestValuesSurviveCopies(t *testing.T) {
 
 // Columns whose types were not adapted are copied if SQLite can store their values unchanged.
 func TestColumnsThatWereNotAdapted(t *testing.T) {
-	o := newPortableModule(t, "CREATE TABLE sales (id text PRIMARY KEY, at timestamptz, day date, price numeric(20,2), extra jsonb)")
+	o := newCustomModule(t, "CREATE TABLE sales (id text PRIMARY KEY, at timestamp, day date, price numeric, extra json)",
+		"CREATE TABLE sales (id text PRIMARY KEY, at timestamptz, day date, price numeric(20,2), extra jsonb)")
 	o.exec(nil, `INSERT INTO sales VALUES ('a', '2026-01-31 13:00:00.123456789 +0100 CET m=+0.96', '2026-01-31', 19.9, '{"b":1e2,"a":1,"a":"\ud83d\ude00"}'),
 		('b', NULL, NULL, 7, '1.5') RETURNING id`)
 	require.NoError(t, o.copy(copyTableToPostgres))
@@ -159,8 +160,13 @@ func TestColumnsThatWereNotAdapted(t *testing.T) {
 
 // A check names all incompatible columns, and leaves the file unchanged.
 func TestCheckNamesAllColumns(t *testing.T) {
-	o := newPortableModule(t, `CREATE TABLE a (id bigserial PRIMARY KEY, took interval, price numeric(4,2), tags text[]);
-		CREATE TABLE b (id text PRIMARY KEY, day date, extra jsonb, at timestamptz(3), fine text)`)
+	const tables = `CREATE TABLE a (id bigserial PRIMARY KEY, took interval, price numeric(4,2), tags text[]);
+		CREATE TABLE b (id text PRIMARY KEY, day date, extra jsonb, at timestamptz(3), fine text)`
+	o := newPortableModule(t, tables)
+	migration := o.migrations["00001_own.sql"]
+	o.migrations["00001_own.sql"] = &fstest.MapFile{Data: []byte("-- +goose Up\n")} // only an earlier release could run it on SQLite
+	o.exec(nil, tables, "SELECT 1")
+	o.migrations["00001_own.sql"] = migration
 	o.exec(nil, "INSERT INTO a (price) VALUES (0.1 + 0.2), (100)",
 		`INSERT INTO b VALUES ('x', '2026-01-31 12:00', '"\u0000"', '2026-01-31 12:00:00.0001', 'ok') RETURNING id`)
 	file := filepath.Join(o.dir, "order.db")
@@ -189,15 +195,16 @@ func TestCheckNamesAllColumns(t *testing.T) {
 // A check leaves no schema behind, even if a migration commits. It rejects a file that would leave IDs NULL.
 func TestCheckLeavesNoSchema(t *testing.T) {
 	const table = "CREATE TABLE a (id bigserial PRIMARY KEY)"
-	o := newCustomModule(t, table, table+"; CREATE INDEX CONCURRENTLY b ON a (id)")
+	o := newCustomModule(t, "CREATE TABLE a (id integer PRIMARY KEY)", table+"; CREATE INDEX CONCURRENTLY b ON a (id)")
 	node := openWith(t, o.migrations, o.dir, nil)
 	require.NoError(t, o.copy(checkToServer))
 	node.close(t)
 	o.migrations["postgres/00001_own.sql"] = &fstest.MapFile{Data: []byte("-- +goose Up\n" + table + "; COMMIT;")}
 	require.ErrorContains(t, o.copy(checkToServer), "a check must not commit")
 
+	o.migrations["00001_own.sql"] = &fstest.MapFile{Data: []byte("-- +goose Up\n" + table + ";")}
 	o.migrations["postgres/00001_own.sql"] = o.migrations["00001_own.sql"]
 	o.dir = t.TempDir()
 	require.Equal(t, "1", o.exec(o.server, "INSERT INTO a DEFAULT VALUES RETURNING id"), "a node takes the database for a new one")
-	require.ErrorContains(t, o.copy(toFiles), "column id is of type bigserial: SQLite does not fill it")
+	require.ErrorContains(t, o.copy(toFiles), "column a.id has the type bigserial: SQLite does not fill it")
 }

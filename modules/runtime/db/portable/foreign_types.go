@@ -61,7 +61,7 @@ func CheckTypes(files fs.FS, all, pending []string) error {
 	for _, c := range columns {
 		effect, remedy := Column{Type: c.typ}.PortabilityProblem(true)
 		errs = append(errs, fmt.Errorf("%s: column %s.%s has the type %s: %s; %s", c.file, c.table, c.name,
-			c.typ.Name, effect, remedy))
+			strings.ReplaceAll(c.typ.Name, " [ ]", "[]"), effect, remedy))
 	}
 	if errs == nil {
 		return nil

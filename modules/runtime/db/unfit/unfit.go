@@ -21,11 +21,14 @@ const Reason = "value_does_not_fit"
 //
 // The error is converted only as it leaves the method, so that the method itself gets the driver's own error.
 func AsInvalid(err error) *status.Error {
-	problem := describe(err)
-	if problem == "" {
+	switch problem := describe(err); problem {
+	case "":
 		return nil
+	case NotText: // the engine for PostgreSQL converts this error itself, and gives it no reason
+		return status.New(status.Invalid, "", "%s", problem)
+	default:
+		return status.New(status.Invalid, Reason, "%s", problem)
 	}
-	return status.New(status.Invalid, Reason, "%s", problem)
 }
 
 var (
@@ -46,7 +49,7 @@ const (
 	OutOfRange     Problem = "a number is out of range for the database"
 	WrongForm      Problem = "a value does not have the form that the database needs, such as that of a UUID, a number or a time"
 	TooLong        Problem = "a text is too long for the database"
-	NotText        Problem = "a text has a NUL byte, or is not UTF-8"
+	NotText        Problem = "text must be valid UTF-8 without NUL characters"
 	OpenEscape     Problem = "a search pattern ends with an escape character"
 	YearOutOfRange Problem = "a time is outside the years 0 to 9999"
 )
