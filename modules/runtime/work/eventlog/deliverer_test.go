@@ -118,7 +118,8 @@ func (m module) awaitHeartbeats(t *testing.T, n int) {
 	since := m.count(t, t.Context(), "SELECT ceil(extract(epoch FROM now()) * 1000)::bigint") // an ended lease keeps its row
 	for range 3 {
 		require.Eventually(t, func() bool {
-			return m.count(t, t.Context(), "SELECT count(*) FROM relays WHERE extract(epoch FROM until) * 1000 > $1::bigint", since) == n
+			const renewed = "SELECT count(*) FROM relays WHERE until > now() AND extract(epoch FROM until) * 1000 > $1::bigint"
+			return m.count(t, t.Context(), renewed, since) == n
 		}, time.Minute, 20*time.Millisecond)
 		since = m.count(t, t.Context(), "SELECT ceil(extract(epoch FROM max(until)) * 1000)::bigint FROM relays")
 	}
