@@ -21,8 +21,8 @@ var tenantNamePattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,39}$`)
 // Tenant declares which context value is the tenant. One module's declaration applies to all modules of the program, except those with
 // [SharedByTenants]. Others may repeat it, so that it also applies in their own tests. docs/tenants.md is the guide.
 //
-// Each tenant then has its own keys for events, timers, runs, signals, stored replies, tallies, caches and feeds. On PostgreSQL, the modules'
-// statements run under row-level security, with the tenant in the setting app.NAME. Work without a tenant fails, unless its context comes
+// Each tenant then has its own keys for events, timers, runs, signals, stored replies, tallies, caches and feeds. The modules' statements
+// run under row-level security, with the tenant in the setting app.NAME. Work without a tenant fails, unless its context comes
 // from [contract.ContextValue.All].
 func Tenant[T any](v contract.ContextValue[T]) Option {
 	return func(m kernel.Module) kernel.Module {
@@ -52,6 +52,15 @@ func FirstTenant[T any](v contract.ContextValue[T], first T) Option {
 // see all rows. The modules that come with holon declare it.
 func SharedByTenants() Option {
 	return func(m kernel.Module) kernel.Module { m.Tenants.IsShared = true; return m }
+}
+
+// SharedTables names tables of the module whose rows belong to no tenant, such as a list of countries. Every statement sees all their rows,
+// also without a tenant. Under [Tenant], each other table needs a policy, or the start is refused. A table's policy applies in any case.
+func SharedTables(names ...string) Option {
+	return func(m kernel.Module) kernel.Module {
+		m.Tenants.SharedTables = slices.Concat(m.Tenants.SharedTables, names)
+		return m
+	}
 }
 
 // TenantOf names the tenant of each message that a webhook or a broker sends to an [Inbound] topic of the module. v is the value of [Tenant].

@@ -72,7 +72,6 @@ func Start(t *testing.T, mode Mode, all []modules.Module, options ...Option) *No
 		c.database = databaseForDir(t, c.dir, c.noSuperuser)
 	}
 	n := &Node{t: t, placed: modulesToRun, Dir: c.dir, Database: c.database, feeds: c.addFakeBrokers(modulesToRun), mailbox: &c.mailbox}
-	t.Cleanup(func() { reportSQLiteWarnings(t, n.holonNodes) })
 	t.Cleanup(func() { c.parkedRuns.report(t) })
 	t.Cleanup(n.Stop)
 	if mode.separateNodes {

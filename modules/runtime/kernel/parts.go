@@ -171,6 +171,7 @@ func Storage(migrations fs.FS, adoptedSchema string) fx.Option {
 				Module: owner.Name, Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
 				NewStore: slices.Contains(n.NewStores, owner.Name), Release: n.Version, Twice: place.Strict, Testing: place.Testing, Adopt: adoptedSchema,
 				ReservedTables: catalog.ReservedNames(), Tenant: tenantOf(place.All, owner.Name), SharedCommits: owner.SharedCommits,
+				SharedTables: owner.Tenants.SharedTables,
 			}
 			if n.Server != nil {
 				p.Server = n.Server(owner.Name)

@@ -19,7 +19,9 @@ type TenantParts struct {
 	// Declared has an element for each part modules.Tenant or modules.FirstTenant.
 	Declared []release.Tenants
 	IsShared bool
-	Sources  inlets.TenantSources
+	// SharedTables has the arguments of modules.SharedTables.
+	SharedTables []string
+	Sources      inlets.TenantSources
 }
 
 // ProgramTenants returns what the modules of a program declare together. It has no Value if the program has no tenants.

@@ -28,9 +28,6 @@ const (
 // Name is the name of the context value that is a module's tenant. It is empty for a module without tenants.
 type Name string
 
-// Columns returns the names that the tenant's column may have. A table with such a column is protected.
-func (n Name) Columns() []string { return []string{string(n), string(n) + "_id"} }
-
 // Tenant says for whom some work is done. The zero value means nobody.
 type Tenant struct {
 	// ID is the tenant's value as text: a string without its quotes, or else JSON. It is empty if IsAll is true.

@@ -21,6 +21,7 @@ type Config struct {
 	Database                                *postgres.Config
 	NewStore, SharedCommits, Twice, Testing bool
 	Tenant                                  tenancy.Name
+	SharedTables                            []string
 }
 
 // Parts holds everything of one module's database that is the same on both engines. A moduledb.DB shares it with its engine.
@@ -46,6 +47,7 @@ func NewParts(c Config) *Parts {
 	p.Store = store.Tracker{Module: c.Module, Release: c.Release, Log: c.Log, Dir: c.Dir, NewStore: c.NewStore, Database: c.Database}
 	p.Migrations = migrate.Set{Module: c.Module, Release: c.Release, Log: c.Log, OnPostgres: onPostgres, Location: p.Store.Location, Progress: &p.Progress}
 	p.Migrations.Tenant = c.Tenant
+	p.Migrations.SharedTables = c.SharedTables
 	p.Migrations.SetModuleFiles(c.Migrations)
 	p.DiskFull = DiskFullReporter{module: c.Module, log: c.Log}
 	p.Ownership = OwnershipCheck{module: c.Module}

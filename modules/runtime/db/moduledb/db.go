@@ -58,13 +58,13 @@ type Params struct {
 	SharedCommits bool
 	// Tenant is the name of the context value of modules.Tenant, or empty for a module without tenants.
 	Tenant tenancy.Name
+	// SharedTables are the arguments of modules.SharedTables.
+	SharedTables []string
 	// Twice exposes write functions that have side effects, such as appending to an outer variable. It makes the SQLite engine run
 	// each write function, roll it back, and run it again, as PostgreSQL does after a conflict. On PostgreSQL it does that for the
 	// functions of [Transact].
 	Twice bool
 	// Testing runs the functions of Transact twice on both engines. On PostgreSQL it also gives back the IDs of the first run.
-	//
-	// With Twice or Testing, the SQLite engine also warns about each statement that lacks the filter of its tenant.
 	Testing bool
 }
 
@@ -144,7 +144,7 @@ func New(p Params) (*DB, error) {
 func newDB(p Params) *DB {
 	config := engine.Config{
 		Module: p.Module, Dir: p.Dir, Node: p.Node, Release: p.Release, Log: p.Log, Migrations: p.Migrations,
-		NewStore: p.NewStore, SharedCommits: p.SharedCommits, Tenant: p.Tenant, Twice: p.Twice, Testing: p.Testing,
+		NewStore: p.NewStore, SharedCommits: p.SharedCommits, Tenant: p.Tenant, SharedTables: p.SharedTables, Twice: p.Twice, Testing: p.Testing,
 	}
 	if p.Server != nil {
 		config.Database = new(p.Server.Database) // a copy, because the caller may modify its Server later

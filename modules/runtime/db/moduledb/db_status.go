@@ -34,14 +34,6 @@ func (d *DB) Check(ctx context.Context) error {
 	return d.gate.WhileOpen(func() error { return d.engine.CheckWritable(ctx) })
 }
 
-// FilterWarnings describes each statement on SQLite that lacks the filter of its tenant; see Params.Testing.
-func (d *DB) FilterWarnings() []string {
-	if d.sqlite == nil {
-		return nil
-	}
-	return d.sqlite.FilterWarnings()
-}
-
 // AdoptedSchema returns the PostgreSQL schema whose tables the module has adopted, or "".
 func (d *DB) AdoptedSchema() string { return d.adopted }
 

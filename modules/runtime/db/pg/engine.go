@@ -212,7 +212,7 @@ func (e *Engine) prepareTenants(ctx context.Context) error {
 	protection := e.schema.protection()
 	hidden, err := protection.hiddenTables(ctx, e.pools.internal)
 	e.hiddenTables.Store(hidden)
-	if err != nil || protection.name == "" {
+	if err != nil || protection.migrations.Tenant == "" {
 		return err
 	}
 	var roles pgdriver.Roles

@@ -278,5 +278,5 @@ func tableExists(ctx context.Context, db sqlrows.Querier, name string) (exists b
 
 // protection returns the check of the module's tables against its tenants.
 func (s *moduleSchema) protection() tenantProtection {
-	return tenantProtection{name: s.migrations.Tenant, schemas: []string{s.name, s.adopted}, ownTables: s.migrations.TakenTableNames}
+	return tenantProtection{migrations: s.migrations, schemas: []string{s.name, s.adopted}}
 }

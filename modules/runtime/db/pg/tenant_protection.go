@@ -1,38 +1,31 @@
 package pg
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
 
-	"holon/modules/runtime/db/owntables"
-	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/modules/runtime/db/pg/tenantrole"
 	"holon/modules/runtime/db/sqlrows"
-	"holon/transport/runtime/tenancy"
+	"holon/modules/runtime/deploy/migrate"
 )
 
 // tenantProtection asks the catalog whether row-level security keeps the tenants of a module apart.
 type tenantProtection struct {
-	name tenancy.Name
+	migrations *migrate.Set
 	// schemas are the module's own, and the one that it has adopted.
 	schemas []string
-	// ownTables returns the names of holon's tables in the first schema, except those with its prefix.
-	ownTables func() []string
 }
 
-// protectedTables begins a query with the schemas $1, the names $2 of the tenant's column, the tenants' role $3, and holon's tables $4.
+// protectedTables begins a query with the schemas $1, the module's shared tables $2, and the tenants' role $3.
 //
-// A table is protected if it has that column or a policy. viewed lists the views that read such a table, also through other views. withheld
-// lists the relations that have tenants' rows but no policies, and the views that read those.
+// A table is protected if it has a policy. viewed lists the views that read such a table, also through other views. withheld lists the
+// relations that may have tenants' rows but cannot have policies, and the views that read those.
 const protectedTables = `WITH RECURSIVE schemas AS (SELECT oid FROM pg_namespace WHERE nspname = ANY ($1::text[])),
 	tenant_role AS (SELECT * FROM pg_roles WHERE rolname = $3::text),
-	with_column AS (SELECT attrelid AS oid, min(attname::text) AS name, min(format_type(atttypid, NULL)) AS type FROM pg_attribute
-		WHERE attrelid IN (SELECT oid FROM pg_class WHERE relnamespace IN (SELECT oid FROM schemas) AND NOT starts_with(relname, '` + owntables.Prefix + `')
-				AND NOT (relname = ANY ($4::text[]) AND relnamespace = to_regnamespace(quote_ident(($1::text[])[1]))))
-			AND attname = ANY ($2::text[]) AND NOT attisdropped GROUP BY attrelid),
 	protected AS (SELECT * FROM pg_class c WHERE relnamespace IN (SELECT oid FROM schemas) AND relkind IN ('r', 'p')
-		AND (relrowsecurity OR NOT relispartition) AND (oid IN (SELECT oid FROM with_column) OR EXISTS (SELECT FROM pg_policy WHERE polrelid = c.oid))),
+		AND (relrowsecurity OR NOT relispartition) AND EXISTS (SELECT FROM pg_policy WHERE polrelid = c.oid)),
 	rules AS NOT MATERIALIZED (SELECT r.oid, rulename, ev_type, ev_class, refobjid AS source FROM pg_depend JOIN pg_rewrite r ON r.oid = objid
 		WHERE classid = 'pg_rewrite'::regclass AND refclassid = 'pg_class'::regclass),
 	reads AS NOT MATERIALIZED (SELECT ev_class AS viewer, source FROM rules WHERE ev_type = '1' AND ev_class <> source),
@@ -40,16 +33,16 @@ const protectedTables = `WITH RECURSIVE schemas AS (SELECT oid FROM pg_namespace
 		UNION SELECT reads.* FROM viewed JOIN reads ON reads.source = viewed.viewer),
 	withheld AS (SELECT oid FROM pg_class c WHERE relnamespace IN (SELECT oid FROM schemas) AND CASE
 			WHEN relispartition THEN NOT relrowsecurity AND pg_partition_root(c.oid) IN (SELECT oid FROM protected)
-			WHEN relkind IN ('m', 'f') THEN oid IN (SELECT oid FROM with_column UNION SELECT viewer FROM viewed) END
+			WHEN relkind = 'f' THEN NOT relname = ANY (coalesce($2::text[], '{}'))
+			WHEN relkind = 'm' THEN oid IN (SELECT viewer FROM viewed) END
 		UNION SELECT viewer FROM withheld JOIN reads ON source = withheld.oid)`
 
-// selectGaps describes each relation through which a tenant would see the rows of others, or none of its own. $5 is the policies' setting.
+// selectGaps describes each relation through which a tenant would see the rows of others, or none of its own.
 // Policies do not apply to a superuser or a role with BYPASSRLS, nor without FORCE to the table's owner. A view or rule acts as its owner.
 const selectGaps = protectedTables + `
 	SELECT format('the table %I has no row-level security: add ALTER TABLE %1$I ENABLE ROW LEVEL SECURITY', relname) FROM protected WHERE NOT relrowsecurity
-	UNION ALL SELECT format('the table %I has no policy for the tenants'' role: add CREATE POLICY own_rows ON %1$I USING (%I = current_setting(%L)::%s)',
-			relname, coalesce(name, ($2::text[])[1]), $5::text, coalesce(type, 'text'))
-		FROM protected p LEFT JOIN with_column USING (oid) WHERE NOT EXISTS (SELECT FROM pg_policy, unnest(polroles) AS grantee
+	UNION ALL SELECT format('the table %I has no permissive policy for the tenants'' role: add one that is for PUBLIC', relname)
+		FROM protected p WHERE NOT EXISTS (SELECT FROM pg_policy, unnest(polroles) AS grantee
 			WHERE polrelid = p.oid AND polpermissive AND (grantee = 0 OR pg_has_role((SELECT oid FROM tenant_role), grantee, 'USAGE')))
 	UNION ALL SELECT format('the policies of the table %I do not apply to the role %I: it must not own the table, nor have BYPASSRLS', relname, rolname)
 		FROM protected, tenant_role r WHERE rolsuper OR rolbypassrls OR pg_has_role(r.oid, relowner, 'USAGE') AND NOT relforcerowsecurity
@@ -63,6 +56,8 @@ const selectGaps = protectedTables + `
 		WHERE ev_type <> '1' AND c.relnamespace IN (SELECT oid FROM schemas) AND pg_get_ruledef(r.oid) NOT LIKE '%DO INSTEAD NOTHING;'
 			AND (source IN (SELECT oid FROM withheld) AND source <> ev_class
 				OR t.oid IS NOT NULL AND (rolsuper OR rolbypassrls OR pg_has_role(owner.oid, t.relowner, 'USAGE') AND NOT t.relforcerowsecurity))
+	UNION ALL SELECT format('a tenant would not find the names in the schema %I: write that name into the search_path, in place of "$user"', current_user)
+		WHERE current_setting('search_path') LIKE '%$user%' AND current_user = ANY (current_schemas(false)) AND NOT current_user = ANY ($1::text[])
 	ORDER BY 1`
 
 // selectGapsWithoutTenants is selectGaps for a module whose statements run under the node's role.
@@ -71,27 +66,46 @@ const selectGapsWithoutTenants = `SELECT format('the policies of the table %I do
 	WHERE CASE WHEN relrowsecurity THEN nspname = ANY ($1::text[]) AND NOT row_security_active(c.oid) END ORDER BY 1`
 
 func (p tenantProtection) arguments(role string) []any {
-	return []any{p.schemas, p.name.Columns(), role, p.ownTables()}
+	return []any{p.schemas, p.migrations.SharedTables, role}
 }
 
 // gaps describes where the policies would not apply.
 func (p tenantProtection) gaps(ctx context.Context, db sqlrows.Querier) (string, error) {
-	query := selectGapsWithoutTenants
-	arguments := []any{p.schemas}
-	if p.name != "" {
-		role, err := tenantrole.Find(ctx, db, "")
-		if err != nil {
-			return "", err
-		}
-		query = selectGaps
-		arguments = append(p.arguments(role), pgdriver.SettingPrefix+string(p.name))
+	find := p.gapsWithTenants
+	if p.migrations.Tenant == "" {
+		find = p.gapsWithoutTenants
 	}
-	var gap string
-	var all []string
-	if err := sqlrows.ForEach(ctx, db, query, arguments, []any{&gap}, func() { all = append(all, gap) }); err != nil {
+	gaps, err := find(ctx, db)
+	if err != nil {
 		return "", fmt.Errorf("check the row-level security of the tenants' tables: %w", err)
 	}
-	return strings.Join(all, "; "), nil
+	return strings.Join(gaps, "; "), nil
+}
+
+func (p tenantProtection) gapsWithoutTenants(ctx context.Context, db sqlrows.Querier) (gaps []string, err error) {
+	var gap string
+	err = sqlrows.ForEach(ctx, db, selectGapsWithoutTenants, []any{p.schemas}, []any{&gap}, func() { gaps = append(gaps, gap) })
+	return gaps, err
+}
+
+func (p tenantProtection) gapsWithTenants(ctx context.Context, db sqlrows.Querier) ([]string, error) {
+	role, err := tenantrole.Find(ctx, db, "")
+	if err != nil {
+		return nil, err
+	}
+	gaps, err := p.tableGaps(ctx, db)
+	if err != nil {
+		return nil, err
+	}
+	var gap string
+	if err := sqlrows.ForEach(ctx, db, selectGaps, p.arguments(role), []any{&gap}, func() { gaps = append(gaps, gap) }); err != nil {
+		return nil, err
+	}
+	changes, err := tenantGrants{p}.changes(ctx, db, cmp.Or(role, "public")) // a role that does not exist yet has everybody's rights
+	if changes.ofOthers != "" {
+		gaps = append(gaps, "the tenants' role lacks rights that the node's role cannot grant: have their owner run "+changes.ofOthers)
+	}
+	return gaps, err
 }
 
 // hiddenTables lists the tables whose policies hide rows from the node's role, and so from its dumps. It also serves a module without tenants.

@@ -60,6 +60,7 @@ func tenantParams(t testing.TB, address, schema string) moduledb.Params {
 	p := storagetest.PostgresParams(t, address)
 	p.Migrations = fstest.MapFS{"1_schema.sql": storagetest.Migration(schema)}
 	p.Tenant = "tenant"
+	p.SharedTables = []string{"plans", "seen"}
 	return p
 }
 
@@ -319,19 +320,42 @@ func TestStartNamesUnprotectedRelations(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	protected := createInvoices + enableSecurity + createPolicy
+	const throughParent = `CREATE POLICY own_rows ON lines USING (id IN (SELECT id FROM invoices WHERE tenant = current_setting('app.tenant')))`
 	const softDelete = `CREATE RULE soft AS ON DELETE TO invoices DO INSTEAD UPDATE invoices SET id = 0 WHERE number = OLD.number`
 	for schema, want := range map[string]string{
-		createInvoices + createPolicy:                                    "the table invoices has no row-level security: add ALTER TABLE invoices ENABLE ROW LEVEL SECURITY",
-		createInvoices + enableSecurity:                                  "add CREATE POLICY own_rows ON invoices USING (tenant = current_setting('app.tenant')::text)",
-		protected + `CREATE TABLE lines (tenant_id uuid)`:                "ON lines USING (tenant_id = current_setting('app.tenant')::uuid)",
-		protected + `ALTER POLICY own_rows ON invoices TO pg_monitor`:    "the table invoices has no policy for the tenants' role",
-		protected + `ALTER TABLE invoices OWNER TO pg_database_owner`:    "the policies of the table invoices do not apply to the role pg_database_owner",
-		protected + `CREATE VIEW numbers AS SELECT number FROM invoices`: "the view numbers bypasses the policies of its tables",
-		protected + softDelete:                                           "the rule soft on invoices",
+		createInvoices + createPolicy: "the table invoices has no row-level security: add ALTER TABLE invoices ENABLE ROW LEVEL SECURITY",
+		protected + `CREATE TABLE lines (id int); ALTER TABLE lines ENABLE ROW LEVEL SECURITY;` + throughParent: "no policy of the table lines names its tenant's column",
+		protected + `ALTER POLICY own_rows ON invoices TO pg_monitor`:                                           "the table invoices has no permissive policy for the tenants' role",
+		protected + `ALTER TABLE invoices OWNER TO pg_database_owner`:                                           "the policies of the table invoices do not apply to the role pg_database_owner",
+		protected + `CREATE VIEW numbers AS SELECT number FROM invoices`:                                        "the view numbers bypasses the policies of its tables",
+		protected + softDelete: "the rule soft on invoices",
 	} {
 		_, err := openTenantStore(t, tenantParams(t, postgrestest.Database(t), schema))
 		require.ErrorContains(t, err, want)
 	}
+}
+
+// TestTenantFindsNamesAsTheOwner has an extension in a schema that not everybody may use, as on Supabase. Without the right to use it, a
+// tenant would compare citext as text.
+func TestTenantFindsNamesAsTheOwner(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	admin, err := url.Parse(postgrestest.Database(t))
+	require.NoError(t, err)
+	address := storagetest.OwnerAddress(t, admin.String())
+	owner := storagetest.AsAdmin(t, address, `SELECT current_user`)
+	admin.Path = owner
+	storagetest.AsAdmin(t, admin.String(), `CREATE SCHEMA extensions`, `CREATE EXTENSION citext SCHEMA extensions`,
+		`GRANT USAGE ON SCHEMA extensions TO `+owner, `ALTER ROLE `+owner+` SET search_path = "$user", public, extensions`, `SELECT 1`)
+	schema := createInvoices + enableSecurity + createPolicy + `ALTER TABLE invoices ADD email citext DEFAULT 'Ada@Example.com';`
+
+	_, err = openTenantStore(t, tenantParams(t, address, schema))
+	require.ErrorContains(t, err, "have their owner run GRANT USAGE ON SCHEMA extensions TO pg_database_owner")
+
+	storagetest.AsAdmin(t, admin.String(), `ALTER SCHEMA extensions OWNER TO `+owner, `SELECT 1`)
+	s, err := openTenantStore(t, tenantParams(t, address, schema))
+	require.NoError(t, err)
+	require.Equal(t, "1", storagetest.ValueOf(t, storagetest.As(t, "a"), s.sql, `SELECT count(*) FROM invoices WHERE email = 'ada@example.com'`))
 }
 
 func TestTenantsWithForce(t *testing.T) {

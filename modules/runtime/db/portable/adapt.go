@@ -183,7 +183,7 @@ func (c *columnDecl) rewriteDefaultForSQLite(typ string) error {
 		return c.setComputedDefault(expression, randomUUID)
 	case !isLiteral(value):
 	case text[0] == '\'':
-		stored, err := typeNamed(typ).convert(unquote(&node{text: text})) // for example, 'yes' becomes true for a boolean
+		stored, err := typeNamed(typ).convert((&node{Text: text}).Unquote()) // for example, 'yes' becomes true for a boolean
 		if err != nil {
 			return fmt.Errorf("has a default that SQLite cannot store: %s is no value of the type %s", text, typ)
 		}

@@ -7,11 +7,11 @@
 // or writer. Those use package pgdriver on PostgreSQL. On SQLite they use SQLite's own driver, which this package wraps.
 //   - Migrations. [RewriteForSQLite] rewrites the files before goose reads them (migrations.go), and [AdaptColumnsToSQLite] their columns
 //     (adapt.go). An adapted column has a type that ends in _text, such as timestamptz_text. SQLite then stores text without converting it,
-//     and the name shows the PostgreSQL type. [WithoutRowSecurity] removes the policies of a module with tenants (row_security.go).
+//     and the name shows the PostgreSQL type.
 //   - Types. [CheckTypes] refuses a column that SQLite would mishandle (foreign_types.go), and [Column.PortabilityProblem] describes one
 //     that PostgreSQL would (types.go). values.go checks and converts a value for its type, with time.go and decimal.go.
 //   - Statements. [Module.WrapConnector] translates each statement as it is prepared, and converts its arguments (driver.go) and results
-//     (rows.go). syntax.go groups the tokens, and the files translate*.go find the types of the values and edit the text. The new text
+//     (rows.go). Package sqltree groups the tokens, and the files translate*.go find the types of the values and edit the text. The new text
 //     calls the SQL functions of functions.go and arithmetic.go.
 //   - Older files. [Module.ApplyRules] converts a file that was written without these rules (upgrade.go).
 //

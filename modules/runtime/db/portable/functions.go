@@ -104,6 +104,11 @@ func typeArgument(name driver.Value) valueType {
 	return typeNamed(key)
 }
 
+// Cast returns SQL that converts a value to one of PostgreSQL's types, or fails as PostgreSQL does.
+func Cast(value, typ string) string {
+	return fmt.Sprintf("%svalue(%s, '%s', '')", functionPrefix, value, typ)
+}
+
 // checkedValue implements holon_value(value, type, column), which converts a value for a column. column is empty for a cast.
 func checkedValue(args []driver.Value) (driver.Value, error) {
 	typ := typeArgument(args[1])

@@ -185,6 +185,11 @@ func ConvertToUTF8(migrations fs.FS) fs.FS {
 	}}
 }
 
+// RewriteFiles returns migrations whose texts have passed through rewrite.
+func RewriteFiles(migrations fs.FS, rewrite func(text string) (string, error)) fs.FS {
+	return rewritingFS{migrations, rewrite}
+}
+
 // rewritingFS is a file system that rewrites the text of each file when it is opened.
 type rewritingFS struct {
 	fs.FS

@@ -3,11 +3,18 @@ package portable
 import (
 	"cmp"
 	"fmt"
+	"holon/modules/runtime/db/sqltree"
 	"slices"
 	"strings"
 	"sync"
 
 	"holon/modules/runtime/db/sqlscan"
+)
+
+// The translator names these types in most of its signatures.
+type (
+	node  = sqltree.Node
+	nodes = sqltree.Nodes
 )
 
 // Module tells the translator about the tables of a portable module.
@@ -99,19 +106,19 @@ func (m Module) translate(sql string, c catalog) (translation, error) {
 }
 
 func (t *translator) translate(sql string) string {
-	statement, trail := parse(sql)
+	statement, trail := sqltree.Parse(sql)
 	clear(t.uses)
-	statement.countParameters(t.uses)
+	statement.CountParameters(t.uses)
 	t.statement(statement)
 	return statement.String() + trail
 }
 
 func (t *translator) statement(ns nodes) {
-	ns = ns.skip(";", "EXPLAIN", "QUERY", "PLAN")
-	for ns.at(len(ns) - 1).is(";") {
+	ns = ns.Skip(";", "EXPLAIN", "QUERY", "PLAN")
+	for ns.At(len(ns) - 1).Is(";") {
 		ns = ns[:len(ns)-1]
 	}
-	if ns.at(0).is("CREATE", "ALTER") {
+	if ns.At(0).Is("CREATE", "ALTER") {
 		t.definition(ns)
 		return
 	}
@@ -147,10 +154,10 @@ func (t *translator) declaredColumns(definition string) []value {
 	if columns, found := tableColumns.Load(key); found {
 		return columns.([]value)
 	}
-	statement, _ := parse(definition)
+	statement, _ := sqltree.Parse(definition)
 	columns := t.definition(statement)
 	t.namesOwnTable = false          // only a view has named one
-	if statement.at(1).is("TABLE") { // the columns of a view depend on other definitions
+	if statement.At(1).Is("TABLE") { // the columns of a view depend on other definitions
 		tableColumns.Store(key, columns)
 	}
 	return columns
@@ -160,17 +167,17 @@ func (t *translator) declaredColumns(definition string) []value {
 // for a statement in a trigger. onColumns may be nil. Otherwise it gets the columns as early as a recursive query needs them.
 func (t *translator) query(ns nodes, outer *scope, onColumns func([]value)) []value {
 	s := &scope{outer: outer}
-	if ns.at(0).is("WITH") {
-		body := ns.from(ns.index("SELECT", "VALUES", "INSERT", "REPLACE", "UPDATE", "DELETE"))
-		t.with(ns[:len(ns)-len(body)].skip("WITH", "RECURSIVE"), s)
+	if ns.At(0).Is("WITH") {
+		body := ns.From(ns.Index("SELECT", "VALUES", "INSERT", "REPLACE", "UPDATE", "DELETE"))
+		t.with(ns[:len(ns)-len(body)].Skip("WITH", "RECURSIVE"), s)
 		ns = body
 	}
-	switch first := ns.at(0); {
-	case first.is("SELECT", "VALUES"):
+	switch first := ns.At(0); {
+	case first.Is("SELECT", "VALUES"):
 		return t.compound(ns, s, onColumns)
-	case first.is("INSERT", "REPLACE"):
+	case first.Is("INSERT", "REPLACE"):
 		t.insert(ns, s)
-	case first.is("UPDATE", "DELETE"):
+	case first.Is("UPDATE", "DELETE"):
 		t.updateOrDelete(ns, s)
 	}
 	return nil
@@ -179,34 +186,34 @@ func (t *translator) query(ns nodes, outer *scope, onColumns func([]value)) []va
 // with translates the queries of a WITH clause, and adds them to s.
 func (t *translator) with(ns nodes, s *scope) {
 	s.queries = make(map[string][]value)
-	for _, item := range ns.split(",") {
-		head, _ := item.cut("AS")
-		name := head.nameAt(0)
-		define := func(columns []value) { s.queries[name] = renamed(columns, head.at(1).inner.names()) }
+	for _, item := range ns.Split(",") {
+		head, _ := item.Cut("AS")
+		name := head.NameAt(0)
+		define := func(columns []value) { s.queries[name] = renamed(columns, head.At(1).Inner.Names()) }
 		define(nil)
-		define(t.query(item[len(item)-1].inner, s, define))
+		define(t.query(item[len(item)-1].Inner, s, define))
 	}
 }
 
 // insert translates INSERT INTO table [AS alias] [(columns)] rows [ON CONFLICT …] [RETURNING …].
 func (t *translator) insert(ns nodes, s *scope) {
-	_, ns = ns.cut("INTO")
-	ns, returning := ns.cut("RETURNING")
-	head, _ := ns.cut("SELECT", "VALUES", "WITH", "DEFAULT")
+	_, ns = ns.Cut("INTO")
+	ns, returning := ns.Cut("RETURNING")
+	head, _ := ns.Cut("SELECT", "VALUES", "WITH", "DEFAULT")
 	rows := ns[len(head):]
-	upsert := rows.from(rows.indexOfPair("ON", "CONFLICT"))
+	upsert := rows.From(rows.IndexOfPair("ON", "CONFLICT"))
 	rows = rows[:len(rows)-len(upsert)]
 
 	target := t.target(head)
 	columns := slices.DeleteFunc(slices.Clone(target.columns), func(c value) bool { return c.isGenerated })
-	if list := head.at(len(head) - 1); list.is("(") {
-		columns = target.columnsNamed(list.inner.names())
+	if list := head.At(len(head) - 1); list.Is("(") {
+		columns = target.columnsNamed(list.Inner.Names())
 	}
-	if rows.at(0).is("VALUES") && !rows.has("UNION") {
-		for _, row := range rows[1:].split(",") {
-			t.assignAll(t.list(row[0].inner, s), columns)
+	if rows.At(0).Is("VALUES") && !rows.Has("UNION") {
+		for _, row := range rows[1:].Split(",") {
+			t.assignAll(t.list(row[0].Inner, s), columns)
 		}
-	} else if rows.isQuery() {
+	} else if rows.IsQuery() {
 		t.assignQuery(rows, columns, s)
 	}
 
@@ -217,11 +224,11 @@ func (t *translator) insert(ns nodes, s *scope) {
 
 // updateOrDelete translates UPDATE [OR …] table SET … and DELETE FROM table, each with its further clauses.
 func (t *translator) updateOrDelete(ns nodes, s *scope) {
-	ns = ns[1:].skip("FROM")
-	if ns.at(0).is("OR") {
-		ns = ns.from(2)
+	ns = ns[1:].Skip("FROM")
+	if ns.At(0).Is("OR") {
+		ns = ns.From(2)
 	}
-	head, _ := ns.cut(clauseKeywords...)
+	head, _ := ns.Cut(clauseKeywords...)
 	target := t.target(head)
 	s.sources = []source{target}
 	t.clauses(ns[len(head):], target, s)
@@ -229,24 +236,24 @@ func (t *translator) updateOrDelete(ns nodes, s *scope) {
 
 // target returns the table that a statement writes to.
 func (t *translator) target(head nodes) source {
-	target := source{name: head.nameAt(0), columns: t.relation(head.nameAt(0))}
-	if head.at(1).is("AS") {
-		target.name = head.nameAt(2)
+	target := source{name: head.NameAt(0), columns: t.relation(head.NameAt(0))}
+	if head.At(1).Is("AS") {
+		target.name = head.NameAt(2)
 	}
 	return target
 }
 
 // assignments translates the list after SET.
 func (t *translator) assignments(ns nodes, target source, s *scope) {
-	for _, item := range ns.split(",") {
-		right := item.from(2)
-		switch names := item[0].inner.names(); {
+	for _, item := range ns.Split(",") {
+		right := item.From(2)
+		switch names := item[0].Inner.Names(); {
 		case names == nil:
-			t.assignAll([]value{t.expression(right, s)}, target.columnsNamed([]string{item.nameAt(0)}))
-		case right.at(0).inner.isQuery():
-			t.assignQuery(right[0].inner, target.columnsNamed(names), s)
+			t.assignAll([]value{t.expression(right, s)}, target.columnsNamed([]string{item.NameAt(0)}))
+		case right.At(0).Inner.IsQuery():
+			t.assignQuery(right[0].Inner, target.columnsNamed(names), s)
 		default:
-			t.assignAll(t.list(right.at(0).inner, s), target.columnsNamed(names))
+			t.assignAll(t.list(right.At(0).Inner, s), target.columnsNamed(names))
 		}
 	}
 }
@@ -265,7 +272,7 @@ func (t *translator) assignQuery(query nodes, columns []value, s *scope) {
 	var names, values []string
 	for i, column := range columns {
 		name := fmt.Sprint("c", i)
-		v := value{nodes: nodes{{text: name}}}
+		v := value{nodes: nodes{{Text: name}}}
 		if len(results) == len(columns) {
 			t.adopt(results[i], column.unlimited())
 			v.valueType = results[i].valueType
@@ -276,6 +283,6 @@ func (t *translator) assignQuery(query nodes, columns []value, s *scope) {
 		values = append(values, v.nodes.String())
 	}
 	if !slices.Equal(names, values) { // the WHERE keeps a following ON CONFLICT from looking like a join's ON
-		query.wrap("WITH holon_written ("+strings.Join(names, ", ")+") AS (", ") SELECT "+strings.Join(values, ", ")+" FROM holon_written WHERE 1")
+		query.Wrap("WITH holon_written ("+strings.Join(names, ", ")+") AS (", ") SELECT "+strings.Join(values, ", ")+" FROM holon_written WHERE 1")
 	}
 }

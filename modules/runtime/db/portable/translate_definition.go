@@ -10,16 +10,16 @@ import (
 func (t *translator) definition(ns nodes) []value {
 	kind, rest := cutKind(ns)
 	switch {
-	case ns.at(0).is("ALTER"):
+	case ns.At(0).Is("ALTER"):
 		t.addedColumn(rest)
-	case kind.is("TABLE") && rest.at(1).is("("):
+	case kind.Is("TABLE") && rest.At(1).Is("("):
 		return t.tableDefinition(rest).columns
-	case kind.is("TABLE", "VIEW"):
-		head, query := rest.cut("AS")
-		return renamed(t.query(query, nil, nil), head.at(1).inner.names())
-	case kind.is("INDEX"):
+	case kind.Is("TABLE", "VIEW"):
+		head, query := rest.Cut("AS")
+		return renamed(t.query(query, nil, nil), head.At(1).Inner.Names())
+	case kind.Is("INDEX"):
 		t.index(rest)
-	case kind.is("TRIGGER"):
+	case kind.Is("TRIGGER"):
 		t.trigger(rest)
 	}
 	return nil
@@ -27,8 +27,8 @@ func (t *translator) definition(ns nodes) []value {
 
 // cutKind returns the keyword that says what a statement creates or alters, and the nodes from the object's name on.
 func cutKind(ns nodes) (kind *node, rest nodes) {
-	ns = ns.skip("CREATE", "ALTER", "TEMP", "TEMPORARY", "UNIQUE")
-	return ns.at(0), ns.from(1).skip("IF", "NOT", "EXISTS")
+	ns = ns.Skip("CREATE", "ALTER", "TEMP", "TEMPORARY", "UNIQUE")
+	return ns.At(0), ns.From(1).Skip("IF", "NOT", "EXISTS")
 }
 
 // table is what a CREATE TABLE statement declares. Its nodes are translated.
@@ -45,26 +45,26 @@ type table struct {
 // tableDefinition translates name (declarations) [options].
 func (t *translator) tableDefinition(ns nodes) table {
 	var tbl table
-	name := ns.nameAt(0)
+	name := ns.NameAt(0)
 	t.namesOwnTable = t.namesOwnTable || t.module.isOwnTable(name)
-	items := ns[1].inner.split(",")
+	items := ns[1].Inner.Split(",")
 	for _, item := range items {
-		key := item.indexOfPair("PRIMARY", "KEY")
-		if item[0].is("CONSTRAINT", "PRIMARY", "UNIQUE", "CHECK", "FOREIGN") {
-			tbl.key = append(tbl.key, item.from(key).at(2).inner.names()...)
+		key := item.IndexOfPair("PRIMARY", "KEY")
+		if item[0].Is("CONSTRAINT", "PRIMARY", "UNIQUE", "CHECK", "FOREIGN") {
+			tbl.key = append(tbl.key, item.From(key).At(2).Inner.Names()...)
 			continue
 		}
 		if key >= 0 {
-			tbl.key = append(tbl.key, item.nameAt(0))
+			tbl.key = append(tbl.key, item.NameAt(0))
 		}
-		tbl.columns = append(tbl.columns, t.declaredColumn(name, item, ns.has("STRICT")))
+		tbl.columns = append(tbl.columns, t.declaredColumn(name, item, ns.Has("STRICT")))
 		tbl.declarations = append(tbl.declarations, item)
 	}
 	for i, column := range tbl.columns {
 		if !column.isNeverNull && slices.Contains(tbl.key, column.name) { // SQLite would allow NULL in most primary keys
 			tbl.columns[i].isNeverNull = true
-			tbl.declarations[i].wrap("", " NOT NULL")
-			tbl.checks = append(tbl.checks, &node{text: "(typeof(" + sqlconn.QuoteName(column.name) + ") <> 'null')"})
+			tbl.declarations[i].Wrap("", " NOT NULL")
+			tbl.checks = append(tbl.checks, &node{Text: "(typeof(" + sqlconn.QuoteName(column.name) + ") <> 'null')"})
 		}
 	}
 	for _, item := range items {
@@ -75,45 +75,45 @@ func (t *translator) tableDefinition(ns nodes) table {
 
 // addedColumn translates name ADD [COLUMN] declaration.
 func (t *translator) addedColumn(ns nodes) {
-	if !ns.at(1).is("ADD") {
+	if !ns.At(1).Is("ADD") {
 		return
 	}
-	name := ns.nameAt(0)
-	declaration := ns[2:].skip("COLUMN")
+	name := ns.NameAt(0)
+	declaration := ns[2:].Skip("COLUMN")
 	columns := append(slices.Clone(t.relation(name)), t.declaredColumn(name, declaration, false))
 	t.constraints(declaration, source{name, columns})
 }
 
 // declaredColumn reads the declaration of a column.
 func (t *translator) declaredColumn(table string, declaration nodes, isStrict bool) value {
-	typ, _ := declaration.from(1).cut("CONSTRAINT", "PRIMARY", "NOT", "NULL", "UNIQUE", "CHECK", "DEFAULT", "COLLATE", "REFERENCES", "GENERATED", "AS")
-	declared := ParseColumnType(typ.words())
-	if declaration.has("AUTOINCREMENT") {
+	typ, _ := declaration.From(1).Cut("CONSTRAINT", "PRIMARY", "NOT", "NULL", "UNIQUE", "CHECK", "DEFAULT", "COLLATE", "REFERENCES", "GENERATED", "AS")
+	declared := ParseColumnType(typ.Words())
+	if declaration.Has("AUTOINCREMENT") {
 		declared = ParseColumnType("bigint")
 	}
 	return value{
-		name:        declaration.nameAt(0),
-		origin:      table + "." + declaration.nameAt(0),
+		name:        declaration.NameAt(0),
+		origin:      table + "." + declaration.NameAt(0),
 		valueType:   declared.ofColumn(isStrict || t.module.HasPostgresMigrations),
 		isChecked:   true,
-		isNeverNull: declaration.indexOfPair("NOT", "NULL") >= 0 || declaration.has("AUTOINCREMENT"),
-		isGenerated: declaration.has("AS"),
+		isNeverNull: declaration.IndexOfPair("NOT", "NULL") >= 0 || declaration.Has("AUTOINCREMENT"),
+		isGenerated: declaration.Has("AS"),
 	}
 }
 
 // constraints translates the expressions in one item of a table's definition, and returns its checks.
 func (t *translator) constraints(item nodes, tbl source) (checks nodes) {
 	s := &scope{sources: []source{tbl}}
-	column, _ := tbl.column(item.nameAt(0))
+	column, _ := tbl.column(item.NameAt(0))
 	for i, n := range item {
-		switch next := item.at(i + 1); {
-		case n.is("CHECK"):
-			t.expression(next.inner, s)
+		switch next := item.At(i + 1); {
+		case n.Is("CHECK"):
+			t.expression(next.Inner, s)
 			checks = append(checks, next)
-		case n.is("DEFAULT"):
+		case n.Is("DEFAULT"):
 			t.adopt(value{nodes: nodes{next}}, column.valueType)
-		case n.is("AS"):
-			if v := t.expression(next.inner, s); v.family == familyDecimal || column.family == familyDecimal {
+		case n.Is("AS"):
+			if v := t.expression(next.Inner, s); v.family == familyDecimal || column.family == familyDecimal {
 				t.coerce(v, column.valueType, column.origin)
 			}
 		}
@@ -123,19 +123,19 @@ func (t *translator) constraints(item nodes, tbl source) (checks nodes) {
 
 // index translates name ON table (terms) [WHERE condition].
 func (t *translator) index(ns nodes) {
-	s := &scope{sources: []source{t.target(ns.from(2))}}
-	t.expression(ns.from(3), s)
+	s := &scope{sources: []source{t.target(ns.From(2))}}
+	t.expression(ns.From(3), s)
 }
 
 // trigger translates name … ON table [FOR EACH ROW] [WHEN condition] BEGIN statements END.
 func (t *translator) trigger(ns nodes) {
-	_, ns = ns.cut("ON")
-	head, body := ns.cut("BEGIN")
-	columns := t.relation(head.nameAt(0))
+	_, ns = ns.Cut("ON")
+	head, body := ns.Cut("BEGIN")
+	columns := t.relation(head.NameAt(0))
 	s := &scope{sources: []source{{"new", columns}, {"old", columns}}}
-	_, condition := head.cut("WHEN")
+	_, condition := head.Cut("WHEN")
 	t.expression(condition, s)
-	for _, statement := range body.split(";") {
+	for _, statement := range body.Split(";") {
 		t.query(statement, s, nil)
 	}
 }

@@ -26,42 +26,33 @@ type value struct {
 
 // single returns the value's only node, or an empty one if the value has several, or is wrapped.
 func (v value) single() *node {
-	if len(v.nodes) != 1 || v.nodes[0].before != "" {
+	if len(v.nodes) != 1 || v.nodes[0].Before != "" {
 		return &node{}
 	}
 	return v.nodes[0]
 }
 
 func (v value) isTime() bool {
-	return v.family == familyDate || v.family == familyTimestampTZ || v.single().is("CURRENT_DATE")
+	return v.family == familyDate || v.family == familyTimestampTZ || v.single().Is("CURRENT_DATE")
 }
 
 // isOfUnknownNumberType reports whether a value may be a floating-point number, such as the result of a function of SQLite.
 func (v value) isOfUnknownNumberType() bool {
-	return numberRank[v.family] == 0 && v.single().parameter == 0 && !v.single().is("NULL")
-}
-
-// connectives are the keywords and symbols that stand between or before the operands of an expression.
-var connectives = []string{
-	"AND", "OR", "NOT", "IN", "IS", "ISNULL", "NOTNULL", "LIKE", "ILIKE", "GLOB", "REGEXP", "ESCAPE", "BETWEEN", "EXISTS",
-	"WHEN", "THEN", "ELSE", "DISTINCT", "FROM", "ALL", "AS", "BY", "ON", "WHERE", "ASC", "DESC",
-	",", "=", "==", "<", ">", "<=", ">=", "<>", "!=", "*", "/", "%", "||", "->", "->>", "&", "|", "<<", ">>", "~", "::", ";", ")",
+	return numberRank[v.family] == 0 && v.single().Parameter == 0 && !v.single().Is("NULL")
 }
 
 // comparisons are the connectives that can stand between two values of the same type.
 var comparisons = []string{"=", "==", "<", ">", "<=", ">=", "<>", "!=", "IS", "NOT", "DISTINCT", "FROM", "IN", "BETWEEN"}
 
-func startsOperand(n *node) bool { return n.text != "" && !n.is(connectives...) }
-
 // list translates the expressions between the commas of a row, of a function's arguments or of a window. The last two may have an ORDER BY.
 func (t *translator) list(ns nodes, s *scope) (values []value) {
-	ns, order := ns.cut("ORDER")
+	ns, order := ns.Cut("ORDER")
 	order, frame := cutFrame(order)
-	if key, _ := order.skip("BY").cut("ASC", "DESC", "NULLS"); frame.at(0).is("RANGE") && len(key) == 1 && s.column(key[0]).family == familyDecimal {
-		key.wrap("CAST(", " AS NUMERIC)") // SQLite measures distances only between numbers
+	if key, _ := order.Skip("BY").Cut("ASC", "DESC", "NULLS"); frame.At(0).Is("RANGE") && len(key) == 1 && s.column(key[0]).family == familyDecimal {
+		key.Wrap("CAST(", " AS NUMERIC)") // SQLite measures distances only between numbers
 	}
 	t.orderBy(order, nil, s)
-	for _, item := range ns.skip("DISTINCT", "ALL").split(",") {
+	for _, item := range ns.Skip("DISTINCT", "ALL").Split(",") {
 		values = append(values, t.expression(item, s))
 	}
 	return values
@@ -70,7 +61,7 @@ func (t *translator) list(ns nodes, s *scope) (values []value) {
 // cutFrame splits the nodes after a window's ORDER before its frame. A column may have the name of the frame's keyword.
 func cutFrame(ns nodes) (order, frame nodes) {
 	for i, n := range ns {
-		if n.is("ROWS", "RANGE", "GROUPS") && (startsOperand(ns.at(i-1)) || ns.at(i-1).is("ASC", "DESC")) {
+		if n.Is("ROWS", "RANGE", "GROUPS") && (ns.At(i-1).StartsOperand() || ns.At(i-1).Is("ASC", "DESC")) {
 			return ns[:i], ns[i:]
 		}
 	}
@@ -83,7 +74,7 @@ func (t *translator) expression(ns nodes, s *scope) value {
 	var left *value
 	var isInBetween bool
 	for p.next < len(ns) {
-		if startsOperand(p.peek()) {
+		if p.peek().StartsOperand() {
 			operand := p.operand()
 			if len(operand.nodes) == len(ns) {
 				return operand
@@ -94,17 +85,17 @@ func (t *translator) expression(ns nodes, s *scope) value {
 			left = cmp.Or(left, &operand)
 			continue
 		}
-		previous := ns.at(p.next - 1)
+		previous := ns.At(p.next - 1)
 		switch connective := p.take(); {
-		case connective.is("LIKE", "ILIKE") && !startsOperand(previous) && !previous.is("NOT"): // it is the function like
+		case connective.Is("LIKE", "ILIKE") && !previous.StartsOperand() && !previous.Is("NOT"): // it is the function like
 			left = nil
-		case connective.is("LIKE", "ILIKE") && left != nil && startsOperand(p.peek()):
+		case connective.Is("LIKE", "ILIKE") && left != nil && p.peek().StartsOperand():
 			p.like(*left, connective)
 			left = nil
-		case connective.is("AND") && isInBetween:
+		case connective.Is("AND") && isInBetween:
 			isInBetween = false
-		case connective.is(comparisons...):
-			isInBetween = connective.is("BETWEEN")
+		case connective.Is(comparisons...):
+			isInBetween = connective.Is("BETWEEN")
 		default:
 			left = nil
 		}
@@ -139,7 +130,7 @@ func (t *translator) align(typed, other value) {
 	case other.family == familyUnknown: // SQLite would find a text greater than any number
 		t.adopt(other, anyNumber)
 	case other.family == familyDecimal && other.origin == "" && typed.origin != "": // an index on numbers serves no other collation
-		other.nodes.wrap("CAST(", " AS NUMERIC) COLLATE BINARY")
+		other.nodes.Wrap("CAST(", " AS NUMERIC) COLLATE BINARY")
 	}
 }
 
@@ -147,33 +138,26 @@ func (t *translator) align(typed, other value) {
 func (p *operandParser) like(text value, operator *node) {
 	start := p.next
 	pattern := p.operand()
-	escape := value{nodes: nodes{{text: `'\'`}}}
-	if p.peek().is("ESCAPE") && startsOperand(p.all.at(p.next+1)) {
-		p.take().text = ","
+	escape := value{nodes: nodes{{Text: `'\'`}}}
+	if p.peek().Is("ESCAPE") && p.all.At(p.next+1).StartsOperand() {
+		p.take().Text = ","
 		escape = p.operand()
 	}
-	if operator.is("ILIKE") {
-		text.nodes.wrap(functionPrefix+"lower(", ")")
-		pattern.nodes.wrap(functionPrefix+"lower(", ")")
+	if operator.Is("ILIKE") {
+		text.nodes.Wrap(functionPrefix+"lower(", ")")
+		pattern.nodes.Wrap(functionPrefix+"lower(", ")")
 	}
-	operator.text = "GLOB"
+	operator.Text = "GLOB"
 	arguments := p.all[start:p.next]
-	glob, err := likeAsGlob(unquote(pattern.single()), unquote(escape.single()))
-	if err != nil || !pattern.single().isString() || !escape.single().isString() {
-		arguments.wrap(functionPrefix+"glob(", ")")
+	glob, err := likeAsGlob(pattern.single().Unquote(), escape.single().Unquote())
+	if err != nil || !pattern.single().IsString() || !escape.single().IsString() {
+		arguments.Wrap(functionPrefix+"glob(", ")")
 		return
 	}
 	for _, n := range arguments {
-		n.text = ""
+		n.Text = ""
 	}
-	arguments[0].text = sqlconn.QuoteText(glob)
-}
-
-func unquote(n *node) string {
-	if !n.isString() {
-		return ""
-	}
-	return strings.ReplaceAll(n.text[1:len(n.text)-1], "''", "'")
+	arguments[0].Text = sqlconn.QuoteText(glob)
 }
 
 // adopt converts a literal to a type, or has a parameter converted if its argument allows that. It reports whether v is now a literal of
@@ -183,29 +167,29 @@ func (t *translator) adopt(v value, typ valueType) (isConverted bool) {
 	if !typ.isEnforced {
 		return false
 	}
-	if known := t.parameters[n.parameter]; n.parameter > 0 && (!known.isEnforced || typ.family == familyDecimal && known.target == "") {
-		t.parameters[n.parameter] = parameter{valueType: typ.unlimited()}
+	if known := t.parameters[n.Parameter]; n.Parameter > 0 && (!known.isEnforced || typ.family == familyDecimal && known.target == "") {
+		t.parameters[n.Parameter] = parameter{valueType: typ.unlimited()}
 	}
-	literal := unquote(n)
+	literal := n.Unquote()
 	switch isNumeric := typ.family == familyInteger || typ.family == familyFloat; {
-	case n.is("CURRENT_TIMESTAMP") && typ.family == familyTimestampTZ: // SQLite's has only seconds
-		n.text = "(now())"
+	case n.Is("CURRENT_TIMESTAMP") && typ.family == familyTimestampTZ: // SQLite's has only seconds
+		n.Text = "(now())"
 		return true
-	case n.is("CURRENT_DATE") && (typ.family == familyTimestampTZ || typ.family == familyDate):
-		n.text = currentDate
+	case n.Is("CURRENT_DATE") && (typ.family == familyTimestampTZ || typ.family == familyDate):
+		n.Text = currentDate
 		return true
-	case len(v.nodes) == 2 && v.nodes[0].is("date") && v.nodes[0].before == "" && (typ.family == familyTimestampTZ || typ.family == familyDate):
-		v.nodes.wrap("(", " || "+midnight+")") // SQLite's function returns only the day
+	case len(v.nodes) == 2 && v.nodes[0].Is("date") && v.nodes[0].Before == "" && (typ.family == familyTimestampTZ || typ.family == familyDate):
+		v.nodes.Wrap("(", " || "+midnight+")") // SQLite's function returns only the day
 		return true
-	case n.isString():
-	case n.isNumber() && (isNumeric || typ.family == familyDecimal):
-		literal = n.text
+	case n.IsString():
+	case n.IsNumber() && (isNumeric || typ.family == familyDecimal):
+		literal = n.Text
 	default:
 		return false
 	}
 	converted, err := typ.convert(literal)
 	if _, isFloat := converted.(float64); err == nil && (!isFloat || typ == anyNumber) { // a column reads a float as it is written
-		n.text = literalOf(converted)
+		n.Text = literalOf(converted)
 	}
 	return err == nil
 }
@@ -214,18 +198,18 @@ func (t *translator) adopt(v value, typ valueType) (isConverted bool) {
 func (t *translator) coerce(v value, typ valueType, column string) {
 	n := v.single()
 	switch {
-	case !typ.isEnforced, n.is("NULL"), v.isChecked && v.valueType == typ:
+	case !typ.isEnforced, n.Is("NULL"), v.isChecked && v.valueType == typ:
 		return
-	case t.uses[n.parameter] == 1:
-		t.parameters[n.parameter] = parameter{typ, cmp.Or(column, "a cast")}
+	case t.uses[n.Parameter] == 1:
+		t.parameters[n.Parameter] = parameter{typ, cmp.Or(column, "a cast")}
 		return
 	case typ.family == familyInteger && (v.family == familyDecimal || v.family == familyFraction):
 		t.toDecimal(v)
-		v.nodes.wrap(functionPrefix+"round(", ")")
+		v.nodes.Wrap(functionPrefix+"round(", ")")
 	case t.adopt(v, typ):
 		return
 	}
-	v.nodes.wrap(functionPrefix+"value(", ", "+sqlconn.QuoteText(typ.String())+", "+sqlconn.QuoteText(column)+")")
+	v.nodes.Wrap(functionPrefix+"value(", ", "+sqlconn.QuoteText(typ.String())+", "+sqlconn.QuoteText(column)+")")
 }
 
 // unify returns the type of an expression that yields one of the values. It converts those that have another type.
@@ -244,12 +228,12 @@ func (t *translator) unify(values []value) valueType {
 		case common.family == familyDecimal:
 			t.toDecimal(v)
 		case common.family == familyFloat && v.family == familyDecimal:
-			v.nodes.wrap("CAST(", " AS REAL)")
+			v.nodes.Wrap("CAST(", " AS REAL)")
 		case numberRank[common.family] == 0:
 			t.adopt(v, common.unlimited())
 		}
 	}
-	if common.family == familyUnknown && slices.ContainsFunc(values, func(v value) bool { return v.single().isString() }) {
+	if common.family == familyUnknown && slices.ContainsFunc(values, func(v value) bool { return v.single().IsString() }) {
 		common.family = familyText
 	}
 	return common.unlimited()
@@ -268,13 +252,13 @@ func (t *translator) toDecimal(v value) {
 
 // markAsDecimal makes SQLite compare and sort an expression like a decimal column.
 func markAsDecimal(ns nodes) value {
-	ns.wrap("CAST(", " AS "+decimalType+") COLLATE "+decimalCollation)
+	ns.Wrap("CAST(", " AS "+decimalType+") COLLATE "+decimalCollation)
 	return value{nodes: ns, valueType: anyDecimal}
 }
 
 // isMarkedAsDecimal reports whether the translator has given any part of an expression the collation of decimals.
-func (ns nodes) isMarkedAsDecimal() bool {
-	return slices.ContainsFunc(ns, func(n *node) bool { return strings.Contains(n.after, decimalCollation) || n.inner.isMarkedAsDecimal() })
+func isMarkedAsDecimal(ns nodes) bool {
+	return slices.ContainsFunc(ns, func(n *node) bool { return strings.Contains(n.After, decimalCollation) || isMarkedAsDecimal(n.Inner) })
 }
 
 // oneOf translates an expression that yields one of the values, such as a CASE.

@@ -17,7 +17,7 @@ type operandParser struct {
 	next  int
 }
 
-func (p *operandParser) peek() *node { return p.all.at(p.next) }
+func (p *operandParser) peek() *node { return p.all.At(p.next) }
 
 func (p *operandParser) take() *node {
 	p.next++
@@ -30,8 +30,8 @@ var operators = [...][]string{{"||"}, {"+", "-"}, {"*", "/", "%"}, {"->", "->>"}
 // operand reads an operand. The next node must start one.
 func (p *operandParser) operand() value {
 	v := p.binary(0)
-	if v.family == familyText && v.nodes.isMarkedAsDecimal() { // SQLite passes a collation on to the whole expression
-		v.nodes.wrap("(", ") COLLATE BINARY")
+	if v.family == familyText && isMarkedAsDecimal(v.nodes) { // SQLite passes a collation on to the whole expression
+		v.nodes.Wrap("(", ") COLLATE BINARY")
 	}
 	return v
 }
@@ -42,14 +42,14 @@ func (p *operandParser) binary(level int) value {
 	}
 	start := p.next
 	left := p.binary(level + 1)
-	for p.peek().is(operators[level]...) && startsOperand(p.all.at(p.next+1)) {
+	for p.peek().Is(operators[level]...) && p.all.At(p.next+1).StartsOperand() {
 		operator := p.take()
 		right := p.binary(level + 1)
 		whole := p.all[start:p.next]
 		switch {
-		case operator.is("||"):
+		case operator.Is("||"):
 			left = concatenation(whole, left, right)
-		case operator.is("->", "->>"):
+		case operator.Is("->", "->>"):
 			left = value{nodes: whole}
 		default:
 			left = p.arithmetic(whole, left, operator, right)
@@ -61,8 +61,8 @@ func (p *operandParser) binary(level int) value {
 // concatenation gives || the precedence that it has on PostgreSQL. On SQLite it binds more tightly than arithmetic.
 func concatenation(whole nodes, sides ...value) value {
 	for _, side := range sides {
-		if side.nodes.has("+", "-", "*", "/", "%", "->", "->>") {
-			side.nodes.wrap("(", ")")
+		if side.nodes.Has("+", "-", "*", "/", "%", "->", "->>") {
+			side.nodes.Wrap("(", ")")
 		}
 	}
 	return value{nodes: whole, valueType: valueType{family: familyText}}
@@ -77,15 +77,15 @@ func (t *translator) arithmetic(whole nodes, left value, operator *node, right v
 	if either(value.isTime) {
 		return dateArithmetic(whole, left, operator, right)
 	}
-	isExact := has(familyDecimal) || !hasUnknown && (has(familyFraction) || dividesAsDecimal && operator.is("/"))
+	isExact := has(familyDecimal) || !hasUnknown && (has(familyFraction) || dividesAsDecimal && operator.Is("/"))
 	if isExact && !has(familyFloat) {
 		t.decimalOperand(left)
 		t.decimalOperand(right)
 		callWithOperator("decimal", whole, operator)
 		return markAsDecimal(whole)
 	}
-	divisor, _ := strconv.ParseFloat(right.single().text, 64) // 0 unless it is a literal
-	if operator.is("/", "%") && divisor == 0 {
+	divisor, _ := strconv.ParseFloat(right.single().Text, 64) // 0 unless it is a literal
+	if operator.Is("/", "%") && divisor == 0 {
 		callWithOperator("divide", whole, operator)
 	}
 	switch {
@@ -104,7 +104,7 @@ func dateArithmetic(whole nodes, left value, operator *node, right value) value 
 		callWithOperator("interval", whole, operator)
 		return value{nodes: whole}
 	}
-	isDifference := operator.is("-") && (right.isTime() || right.single().isString())
+	isDifference := operator.Is("-") && (right.isTime() || right.single().IsString())
 	callWithOperator("days", whole, operator)
 	if isDifference {
 		return value{nodes: whole, valueType: typeNamed("integer")}
@@ -114,7 +114,7 @@ func dateArithmetic(whole nodes, left value, operator *node, right value) value 
 
 // decimalOperand keeps all digits of a literal or an argument, and refuses an argument that is no number.
 func (t *translator) decimalOperand(v value) {
-	if number := v.single().parameter; t.uses[number] == 1 {
+	if number := v.single().Parameter; t.uses[number] == 1 {
 		t.parameters[number] = parameter{anyDecimal, "an operand"}
 	}
 	t.adopt(v, anyDecimal)
@@ -122,16 +122,16 @@ func (t *translator) decimalOperand(v value) {
 
 // callWithOperator turns a + b into function(a, '+', b).
 func callWithOperator(function string, whole nodes, operator *node) {
-	operator.text = ", '" + operator.text + "',"
-	whole.wrap(functionPrefix+function+"(", ")")
+	operator.Text = ", '" + operator.Text + "',"
+	whole.Wrap(functionPrefix+function+"(", ")")
 }
 
 // unary reads a primary with its sign and its collation.
 func (p *operandParser) unary() value {
 	start := p.next
-	if !p.peek().is("+", "-") || !startsOperand(p.all.at(start+1)) {
+	if !p.peek().Is("+", "-") || !p.all.At(start+1).StartsOperand() {
 		v := p.primary()
-		if p.peek().is("COLLATE") && p.next+1 < len(p.all) {
+		if p.peek().Is("COLLATE") && p.next+1 < len(p.all) {
 			p.next += 2
 			v.nodes = p.all[start:p.next]
 		}
@@ -144,7 +144,7 @@ func (p *operandParser) unary() value {
 	case v.family == familyFraction || v.family == familyDecimal:
 		p.adopt(v, anyDecimal)
 		callWithOperator("decimal", whole, sign)
-		sign.text = "0" + sign.text
+		sign.Text = "0" + sign.Text
 		return markAsDecimal(whole)
 	case numberRank[v.family] == 0:
 		return value{nodes: whole}
@@ -158,22 +158,22 @@ func (p *operandParser) primary() value {
 	n := p.take()
 	v := value{nodes: p.all[start:p.next]}
 	switch {
-	case n.is("("):
+	case n.Is("("):
 		return p.parentheses(v.nodes)
-	case n.is("CASE"):
+	case n.Is("CASE"):
 		return p.caseExpression(v.nodes)
-	case slices.Contains(p.sharedDecimals, n.parameter):
+	case slices.Contains(p.sharedDecimals, n.Parameter):
 		return markAsDecimal(v.nodes)
-	case n.isNumber():
+	case n.IsNumber():
 		v.family = familyFraction
-		if _, err := strconv.ParseInt(n.text, 10, 64); err == nil {
+		if _, err := strconv.ParseInt(n.Text, 10, 64); err == nil {
 			v.family = familyInteger
 		}
-	case n.is("TRUE", "FALSE"):
+	case n.Is("TRUE", "FALSE"):
 		v.valueType, v.isChecked = typeNamed("boolean"), true
-	case n.isName() && p.peek().is("("):
+	case n.IsName() && p.peek().Is("("):
 		return p.call(start)
-	case n.isName():
+	case n.IsName():
 		column := p.scope.column(n)
 		column.nodes = v.nodes
 		return column
@@ -183,16 +183,16 @@ func (p *operandParser) primary() value {
 
 // parentheses translates a subquery, a list, or an expression in parentheses.
 func (p *operandParser) parentheses(ns nodes) value {
-	inner := ns[0].inner
-	if inner.isQuery() {
+	inner := ns[0].Inner
+	if inner.IsQuery() {
 		results := p.query(inner, p.scope, nil)
-		if len(results) != 1 || p.all.at(p.next-2).is("IN", "EXISTS") {
+		if len(results) != 1 || p.all.At(p.next-2).Is("IN", "EXISTS") {
 			return value{nodes: ns}
 		}
 		return p.oneOf(ns, results)
 	}
 	items := p.list(inner, p.scope)
-	if len(items) != 1 || p.all.at(p.next-2).is("IN") {
+	if len(items) != 1 || p.all.At(p.next-2).Is("IN") {
 		return value{nodes: ns, items: items}
 	}
 	v := items[0]
@@ -204,11 +204,11 @@ func (p *operandParser) parentheses(ns nodes) value {
 func (p *operandParser) caseExpression(ns nodes) value {
 	var subject value
 	var results []value
-	for _, part := range ns[0].inner.clauses("WHEN", "THEN", "ELSE") {
+	for _, part := range ns[0].Inner.Clauses("WHEN", "THEN", "ELSE") {
 		switch {
-		case part[0].is("WHEN"):
+		case part[0].Is("WHEN"):
 			p.compare(subject, p.expression(part[1:], p.scope))
-		case part[0].is("THEN", "ELSE"):
+		case part[0].Is("THEN", "ELSE"):
 			results = append(results, p.expression(part[1:], p.scope))
 		default:
 			subject = p.expression(part, p.scope)
@@ -220,14 +220,14 @@ func (p *operandParser) caseExpression(ns nodes) value {
 // call reads the arguments of the function whose name is at start, with its FILTER and OVER.
 func (p *operandParser) call(start int) value {
 	function := p.all[start]
-	inner := p.take().inner
-	if function.is("CAST") {
+	inner := p.take().Inner
+	if function.Is("CAST") {
 		return p.cast(p.all[start:p.next])
 	}
 	arguments := p.list(inner, p.scope)
-	for p.peek().is("FILTER", "OVER") && p.next+1 < len(p.all) {
+	for p.peek().Is("FILTER", "OVER") && p.next+1 < len(p.all) {
 		p.next++
-		p.list(p.take().inner, p.scope)
+		p.list(p.take().Inner, p.scope)
 	}
 	v := value{nodes: p.all[start:p.next]}
 	var first value
@@ -236,30 +236,30 @@ func (p *operandParser) call(start int) value {
 	}
 	isExact := first.family == familyDecimal || first.family == familyFraction
 	switch {
-	case function.is("lower", "upper"):
-		function.text = functionPrefix + strings.ToLower(function.text)
+	case function.Is("lower", "upper"):
+		function.Text = functionPrefix + strings.ToLower(function.Text)
 		v.family, v.isNeverNull = familyText, first.isNeverNull
-	case function.is(decimalFunctions...) && isExact:
+	case function.Is(decimalFunctions...) && isExact:
 		p.adopt(first, anyDecimal)
-		function.text = functionPrefix + strings.ToLower(function.text)
+		function.Text = functionPrefix + strings.ToLower(function.Text)
 		return markAsDecimal(v.nodes)
-	case function.is("sum", "abs") && numberRank[first.family] > 0:
+	case function.Is("sum", "abs") && numberRank[first.family] > 0:
 		v.valueType = valueType{family: first.family, size: first.size}
-		v.dividesAsDecimal = first.dividesAsDecimal || function.is("sum") && first.family == familyInteger && first.size == 64
-	case function.is("coalesce", "ifnull", "nullif", "min", "max", "first_value", "last_value"):
+		v.dividesAsDecimal = first.dividesAsDecimal || function.Is("sum") && first.family == familyInteger && first.size == 64
+	case function.Is("coalesce", "ifnull", "nullif", "min", "max", "first_value", "last_value"):
 		return p.oneOf(v.nodes, arguments)
-	case function.is("lag", "lead", "nth_value") && len(arguments) > 0: // the second argument is a position
+	case function.Is("lag", "lead", "nth_value") && len(arguments) > 0: // the second argument is a position
 		return p.oneOf(v.nodes, slices.Delete(arguments, 1, min(2, len(arguments))))
-	case function.is("count", "row_number", "rank", "dense_rank"):
+	case function.Is("count", "row_number", "rank", "dense_rank"):
 		v.valueType, v.isNeverNull = typeNamed("bigint"), true
-	case function.is("avg") && numberRank[first.family] > 0:
+	case function.Is("avg") && numberRank[first.family] > 0:
 		v.family = familyFloat
-	case function.is("date") && len(arguments) == 1 && first.isTime():
+	case function.Is("date") && len(arguments) == 1 && first.isTime():
 		v.valueType = typeNamed("date")
 		p.adopt(v, v.valueType)
-	case function.is(functionPrefix+"value") && len(arguments) == 3:
-		return p.refreshedCheck(v, arguments[1].single(), unquote(arguments[2].single()))
-	case function.is("now", "timestamptz"):
+	case function.Is(functionPrefix+"value") && len(arguments) == 3:
+		return p.refreshedCheck(v, arguments[1].single(), arguments[2].single().Unquote())
+	case function.Is("now", "timestamptz"):
 		v.valueType, v.isChecked = typeNamed("timestamptz"), true
 	}
 	return v
@@ -270,9 +270,9 @@ func (t *translator) refreshedCheck(call value, typeName *node, origin string) v
 	table, name, _ := strings.Cut(origin, ".")
 	if column, found := (source{columns: t.relation(table)}).column(name); found {
 		call.valueType, call.isChecked = column.valueType, true
-		typeName.text = "''"
+		typeName.Text = "''"
 		if column.isEnforced {
-			typeName.text = sqlconn.QuoteText(column.String())
+			typeName.Text = sqlconn.QuoteText(column.String())
 		}
 	}
 	return call
@@ -281,8 +281,8 @@ func (t *translator) refreshedCheck(call value, typeName *node, origin string) v
 // cast translates CAST(x AS type). Untranslated, SQLite would cast a time to the number 2026, and any text to the integer 0. Queries
 // contain casts also because sqlc needs them to infer the type of a parameter or a result.
 func (p *operandParser) cast(ns nodes) value {
-	operand, target := ns[1].inner.cut("AS")
-	declared := ParseColumnType(target.words())
+	operand, target := ns[1].Inner.Cut("AS")
+	declared := ParseColumnType(target.Words())
 	if declared.Name == decimalType { // an earlier translation has made it
 		return value{nodes: ns, valueType: anyDecimal}
 	}
@@ -291,20 +291,20 @@ func (p *operandParser) cast(ns nodes) value {
 	result := value{nodes: ns, valueType: typ.unlimited(), isNeverNull: v.isNeverNull}
 	setTarget := func(sqliteType string) {
 		for _, n := range target {
-			*n = node{lead: n.lead}
+			*n = node{Lead: n.Lead}
 		}
-		target[0].text = sqliteType
+		target[0].Text = sqliteType
 	}
 	switch {
 	case typ.family == familyText && v.family == familyDate:
-		ns.wrap("substr(", ", 1, 10)")
+		ns.Wrap("substr(", ", 1, 10)")
 	case typ.family == familyText && typ.size > 0:
-		ns.wrap("substr(", fmt.Sprintf(", 1, %d)", typ.size))
+		ns.Wrap("substr(", fmt.Sprintf(", 1, %d)", typ.size))
 		setTarget("text")
 	case typ.family == familyDecimal:
 		p.coerce(v, typ, "")
 		setTarget(decimalType)
-		ns.wrap("", " COLLATE "+decimalCollation)
+		ns.Wrap("", " COLLATE "+decimalCollation)
 	case typ.family == familyJSON:
 		setTarget("blob")
 	case typ.family == familyTimestampTZ, typ.family == familyDate, typ.family == familyUUID:

@@ -39,7 +39,7 @@ func (s source) column(name string) (value, bool) {
 
 // column returns the column that a name refers to. An unknown one has no type.
 func (s *scope) column(n *node) value {
-	qualifier, name := n.name()
+	qualifier, name := n.Name()
 	for ; s != nil; s = s.outer {
 		for _, from := range s.sources {
 			if column, found := from.column(name); found && qualifier == "" || qualifier != "" && qualifier == from.name {
@@ -71,13 +71,13 @@ func nullable(columns []value) []value {
 
 // compound translates one SELECT or VALUES, or several that UNION, INTERSECT or EXCEPT combine.
 func (t *translator) compound(ns nodes, outer *scope, onColumns func([]value)) []value {
-	ns, limit := ns.cut("LIMIT")
-	ns, order := ns.cut("ORDER")
+	ns, limit := ns.Cut("LIMIT")
+	ns, order := ns.Cut("ORDER")
 	var rows [][]value
 	var s *scope
-	for _, arm := range ns.split("UNION", "INTERSECT", "EXCEPT") {
+	for _, arm := range ns.Split("UNION", "INTERSECT", "EXCEPT") {
 		s = &scope{outer: outer}
-		rows = append(rows, t.arm(arm.skip("ALL"), s)...)
+		rows = append(rows, t.arm(arm.Skip("ALL"), s)...)
 		if onColumns != nil && len(rows) > 0 {
 			onColumns(nullable(rows[0]))
 		}
@@ -93,17 +93,17 @@ func (t *translator) compound(ns nodes, outer *scope, onColumns func([]value)) [
 
 // arm translates a SELECT or VALUES without its ORDER BY, and returns each of its lists of results.
 func (t *translator) arm(ns nodes, s *scope) (rows [][]value) {
-	if ns.at(0).is("VALUES") {
-		for _, row := range ns[1:].split(",") {
-			rows = append(rows, t.list(row[0].inner, s))
+	if ns.At(0).Is("VALUES") {
+		for _, row := range ns[1:].Split(",") {
+			rows = append(rows, t.list(row[0].Inner, s))
 		}
 		return rows
 	}
-	ns = ns.skip("SELECT", "DISTINCT", "ALL")
-	list, _ := ns.cut(clauseKeywords...)
+	ns = ns.Skip("SELECT", "DISTINCT", "ALL")
+	list, _ := ns.Cut(clauseKeywords...)
 	rest := ns[len(list):]
-	if rest.at(0).is("FROM") {
-		from, _ := rest[1:].cut(clauseKeywords...)
+	if rest.At(0).Is("FROM") {
+		from, _ := rest[1:].Cut(clauseKeywords...)
 		t.from(from, s)
 		rest = rest[1+len(from):]
 	}
@@ -134,24 +134,24 @@ var clauseKeywords = []string{"SET", "FROM", "WHERE", "GROUP", "HAVING", "WINDOW
 
 // clauses translates the clauses of a statement that follow its target or its results.
 func (t *translator) clauses(ns nodes, target source, s *scope) {
-	clauses := ns.clauses(clauseKeywords...)
+	clauses := ns.Clauses(clauseKeywords...)
 	for _, clause := range clauses { // first, because SET may use its tables
-		if clause[0].is("FROM") {
+		if clause[0].Is("FROM") {
 			t.from(clause[1:], s)
 		}
 	}
 	for _, clause := range clauses {
 		switch keyword := clause[0]; {
-		case keyword.is("FROM"):
-		case keyword.is("SET"):
-			assignments, nextUpsert := clause[1:].cut("ON")
+		case keyword.Is("FROM"):
+		case keyword.Is("SET"):
+			assignments, nextUpsert := clause[1:].Cut("ON")
 			t.assignments(assignments, target, s)
 			t.expression(nextUpsert, s)
-		case keyword.is("RETURNING"):
+		case keyword.Is("RETURNING"):
 			t.results(clause[1:], s)
-		case keyword.is("WINDOW"):
-			for _, window := range clause.split(",") {
-				t.list(window[len(window)-1].inner, s)
+		case keyword.Is("WINDOW"):
+			for _, window := range clause.Split(",") {
+				t.list(window[len(window)-1].Inner, s)
 			}
 		default:
 			t.expression(clause[1:], s)
@@ -161,8 +161,8 @@ func (t *translator) clauses(ns nodes, target source, s *scope) {
 
 // results translates the list after SELECT or RETURNING.
 func (t *translator) results(ns nodes, s *scope) (results []value) {
-	for _, item := range ns.split(",") {
-		if qualifier, name := item[0].name(); name == "*" {
+	for _, item := range ns.Split(",") {
+		if qualifier, name := item[0].Name(); name == "*" {
 			results = append(results, s.allColumns(qualifier)...)
 			continue
 		}
@@ -170,8 +170,8 @@ func (t *translator) results(ns nodes, s *scope) (results []value) {
 		result := t.expression(item, s)
 		if alias != "" {
 			result.name = alias
-		} else if result.name != "" && result.single().isName() {
-			item[0].alias = sqlconn.QuoteName(result.name)
+		} else if result.name != "" && result.single().IsName() {
+			item[0].Alias = sqlconn.QuoteName(result.name)
 		}
 		results = append(results, result)
 	}
@@ -195,12 +195,12 @@ func (s *scope) allColumns(qualifier string) (columns []value) {
 // cutAlias splits a result into its expression and its name. The AS between them is optional.
 func cutAlias(item nodes) (expression nodes, alias string) {
 	last := len(item) - 1
-	isAlias := item[last].isString() || item[last].isName() && startsOperand(item[last]) && !item[last].is("CASE")
-	switch previous := item.at(last - 1); {
-	case previous.is("AS"):
-		return item[:last-1], item.nameAt(last)
-	case isAlias && startsOperand(previous) && !previous.is("+", "-", "COLLATE", "OVER"):
-		return item[:last], item.nameAt(last)
+	isAlias := item[last].IsString() || item[last].IsName() && item[last].StartsOperand() && !item[last].Is("CASE")
+	switch previous := item.At(last - 1); {
+	case previous.Is("AS"):
+		return item[:last-1], item.NameAt(last)
+	case isAlias && previous.StartsOperand() && !previous.Is("+", "-", "COLLATE", "OVER"):
+		return item[:last], item.NameAt(last)
 	}
 	return item, ""
 }
@@ -210,16 +210,16 @@ var joinKeywords = []string{"NATURAL", "LEFT", "RIGHT", "FULL", "OUTER", "INNER"
 // from translates the tables after FROM, and adds them to s.
 func (t *translator) from(ns nodes, s *scope) {
 	var join nodes
-	for _, item := range ns.split(",", "JOIN") {
+	for _, item := range ns.Split(",", "JOIN") {
 		end := len(item)
-		for item.at(end - 1).is(joinKeywords...) {
+		for item.At(end - 1).Is(joinKeywords...) {
 			end--
 		}
-		table, condition := item[:end].cut("ON", "USING")
+		table, condition := item[:end].Cut("ON", "USING")
 		first := len(s.sources)
 		t.table(table, s)
 		for i := range s.sources {
-			if join.has("FULL") || join.has("LEFT") && i >= first || join.has("RIGHT") && i < first {
+			if join.Has("FULL") || join.Has("LEFT") && i >= first || join.Has("RIGHT") && i < first {
 				s.sources[i].columns = nullable(s.sources[i].columns)
 			}
 		}
@@ -230,23 +230,23 @@ func (t *translator) from(ns nodes, s *scope) {
 
 // table adds a table, a function's rows, a subquery or a join in parentheses to s.
 func (t *translator) table(ns nodes, s *scope) {
-	ns, _ = ns.cut("INDEXED", "NOT")
-	from := source{name: ns.nameAt(len(ns) - 1)}
-	switch first := ns.at(0); {
-	case first.inner.isQuery():
-		from.columns = t.query(first.inner, s.outer, nil)
-	case first.is("("):
-		t.from(first.inner, s)
+	ns, _ = ns.Cut("INDEXED", "NOT")
+	from := source{name: ns.NameAt(len(ns) - 1)}
+	switch first := ns.At(0); {
+	case first.Inner.IsQuery():
+		from.columns = t.query(first.Inner, s.outer, nil)
+	case first.Is("("):
+		t.from(first.Inner, s)
 	default:
 		from.columns = t.columnsOf(first, s)
-		t.list(ns.at(1).inner, s)
+		t.list(ns.At(1).Inner, s)
 	}
 	s.sources = append(s.sources, from)
 }
 
 // columnsOf returns the columns of the table, view or query of a WITH clause that n names.
 func (t *translator) columnsOf(n *node, s *scope) []value {
-	schema, name := n.name()
+	schema, name := n.Name()
 	for ; s != nil && schema == ""; s = s.outer {
 		if columns, found := s.queries[name]; found {
 			return columns
@@ -258,14 +258,14 @@ func (t *translator) columnsOf(n *node, s *scope) []value {
 // orderBy translates the nodes after ORDER. PostgreSQL sorts NULL after all values, and SQLite before them. A term that is never NULL stays
 // as it is, because SQLite can use an index for only one term with NULLS LAST.
 func (t *translator) orderBy(ns nodes, results []value, s *scope) {
-	for _, term := range ns.skip("BY").split(",") {
-		expression, _ := term.cut("ASC", "DESC", "NULLS")
+	for _, term := range ns.Skip("BY").Split(",") {
+		expression, _ := term.Cut("ASC", "DESC", "NULLS")
 		switch {
-		case t.orderValue(expression, results, s).isNeverNull, term.has("NULLS"):
-		case term.has("DESC"):
-			term.wrap("", " NULLS FIRST")
+		case t.orderValue(expression, results, s).isNeverNull, term.Has("NULLS"):
+		case term.Has("DESC"):
+			term.Wrap("", " NULLS FIRST")
 		default:
-			term.wrap("", " NULLS LAST")
+			term.Wrap("", " NULLS LAST")
 		}
 	}
 }
@@ -273,10 +273,10 @@ func (t *translator) orderBy(ns nodes, results []value, s *scope) {
 // orderValue returns what a term of ORDER BY sorts by. That may be the position or the name of a result.
 func (t *translator) orderValue(term nodes, results []value, s *scope) value {
 	if len(term) == 1 {
-		if position, _ := strconv.Atoi(term[0].text); 0 < position && position <= len(results) {
+		if position, _ := strconv.Atoi(term[0].Text); 0 < position && position <= len(results) {
 			return results[position-1]
 		}
-		qualifier, name := term[0].name()
+		qualifier, name := term[0].Name()
 		if result, found := (source{columns: results}).column(name); found && qualifier == "" {
 			return result
 		}

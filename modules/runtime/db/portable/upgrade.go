@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"holon/modules/runtime/db/sqltree"
 	"slices"
 	"strings"
 
@@ -151,7 +152,7 @@ func (t storedTable) keyColumns() (names, values string) {
 
 // convertTable converts the table's rows, and creates its indexes that have changed. It adds the rows that do not pass to u.misfits.
 func (u *upgrade) convertTable(ctx context.Context, o schemaObject) error {
-	statement, _ := parse(o.original)
+	statement, _ := sqltree.Parse(o.original)
 	_, definition := cutKind(statement)
 	t := storedTable{newTranslator(u.module, u.definitionOf).tableDefinition(definition), o.name}
 	if o.translated != o.original { // a virtual column, or the default of a column that was added later, has changed the rows at once
@@ -176,18 +177,18 @@ func (u *upgrade) convertTable(ctx context.Context, o schemaObject) error {
 // createIndex creates an index, unless it is unique and rows now have the same entry.
 func (u *upgrade) createIndex(ctx context.Context, t storedTable, index schemaObject) error {
 	_, createErr := u.tx.ExecContext(ctx, index.translated)
-	statement, _ := parse(index.translated)
-	if createErr == nil || !statement.has("UNIQUE") {
+	statement, _ := sqltree.Parse(index.translated)
+	if createErr == nil || !statement.Has("UNIQUE") {
 		return createErr
 	}
 	_, rest := cutKind(statement)
 	var terms, conditions []string
-	for _, term := range rest.at(3).inner.split(",") {
-		term, _ = term.cut("ASC", "DESC")
+	for _, term := range rest.At(3).Inner.Split(",") {
+		term, _ = term.Cut("ASC", "DESC")
 		terms = append(terms, term.String())
 		conditions = append(conditions, "("+term.String()+") IS NOT NULL")
 	}
-	if _, condition := rest.cut("WHERE"); condition != nil {
+	if _, condition := rest.Cut("WHERE"); condition != nil {
 		conditions = append(conditions, "("+condition.String()+")")
 	}
 	names, values := t.keyColumns()
@@ -223,7 +224,7 @@ func (u *upgrade) convertRows(ctx context.Context, t storedTable) error {
 	for i, c := range t.columns {
 		switch name := sqlconn.QuoteName(c.name); {
 		case c.isGenerated:
-			expression := t.declarations[i].at(t.declarations[i].index("AS") + 1)
+			expression := t.declarations[i].At(t.declarations[i].Index("AS") + 1)
 			isCurrent = append(isCurrent, name+" IS "+nodes{expression}.String())
 		case c.isEnforced:
 			isCurrent = append(isCurrent, storedForm(c)+" IS +"+name+" COLLATE BINARY")

@@ -15,9 +15,9 @@ import (
 
 	"holon/modules/runtime/db/disk"
 	"holon/modules/runtime/db/engine"
+	"holon/modules/runtime/db/rowsecurity"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqldriver"
-	"holon/modules/runtime/db/sqlite/filtercheck"
 	"holon/modules/runtime/db/sqlite/sqliteconn"
 	"holon/modules/runtime/db/sqlite/sqlitefile"
 	"holon/modules/runtime/db/sqlite/wal"
@@ -52,8 +52,8 @@ type Engine struct {
 	parts *engine.Parts
 
 	writerCache, readerCache sqlitefile.CacheSize
-	// filters watches the connections of a module with tenants.
-	filters *filtercheck.Checker
+	// policies is nil unless the module has tenants. Each start makes a new one.
+	policies *rowsecurity.Enforcer
 
 	file      *databaseFile
 	queue     writeQueue
@@ -90,7 +90,6 @@ func New(parts *engine.Parts) *Engine {
 		followers: followerSet{tail: wal.NewTail()},
 	}
 	e.syncer = syncer{file: e.file, syncFile: (*os.File).Sync}
-	e.filters = filtercheck.New(c.Tenant, c.Twice || c.Testing, c.Log)
 	e.LimitCache(defaultCacheSize)
 	return e
 }
@@ -117,6 +116,9 @@ func (e *Engine) Start(ctx context.Context, bindings []engine.QueryBinder) (err 
 	if e.writer, err = e.newWriter(ctx); err != nil {
 		return err
 	}
+	if err := e.enforcePolicies(ctx); err != nil {
+		return err
+	}
 	readConnector, err := sqlitefile.NewConnector(sqlitefile.ReaderDSN(e.file.path, e.readerCache), e.driverWrappers()...)
 	if err != nil {
 		return err
@@ -137,9 +139,6 @@ func (e *Engine) Start(ctx context.Context, bindings []engine.QueryBinder) (err 
 	// Save the database's ID in the data dir last, when the file is on disk and has passed all checks.
 	if err := e.parts.Store.UpdateStoreIDFile(); err != nil {
 		return err
-	}
-	if e.parts.Config.Tenant != "" {
-		e.filters.Activate(e.parts.Migrations.TakenTableNames())
 	}
 	e.syncer.start()
 	e.writer.responder.start(context.WithoutCancel(ctx))
@@ -164,7 +163,7 @@ func (e *Engine) prepareFile(ctx context.Context) (err error) {
 	if err := e.file.setUpTempDir(ctx); err != nil {
 		return err
 	}
-	if e.writePool, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(e.file.path), 1, e.driverWrappers()...); err != nil {
+	if err := e.openWritePool(); err != nil {
 		return err
 	}
 	if err := setup.loadIdentity(ctx, e.writePool); err != nil {
@@ -178,6 +177,15 @@ func (e *Engine) prepareFile(ctx context.Context) (err error) {
 		return err
 	}
 	return e.parts.Migrations.WarnAboutSchemaProblems(ctx, e.writePool)
+}
+
+// openWritePool opens the one connection that writes. Until enforcePolicies, its statements see all rows.
+func (e *Engine) openWritePool() (err error) {
+	if tenant := e.parts.Config.Tenant; tenant != "" {
+		e.policies = rowsecurity.NewEnforcer(tenant)
+	}
+	e.writePool, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(e.file.path), 1, e.driverWrappers()...)
+	return err
 }
 
 // newWriter configures the write connection after the migrations, and returns the writer that uses it. The caller must start the
@@ -220,15 +228,15 @@ func (e *Engine) newWriter(ctx context.Context) (*writer, error) {
 	}, nil
 }
 
-// driverWrappers adapts the connections for the module's own statements. Those of a portable module have PostgreSQL's results. If the node
-// keeps its requests, they also trace statements.
+// driverWrappers adapts the connections for the module's own statements, from the driver outwards. Those of a portable module have
+// PostgreSQL's results, and then get their tenant's filters. If the node keeps its requests, they also trace the author's own SQL.
 func (e *Engine) driverWrappers() []func(driver.Connector) driver.Connector {
 	var wrappers []func(driver.Connector) driver.Connector
-	if e.parts.Migrations.IsPortable() { // first, so that the others see the author's own SQL
-		wrappers = append(wrappers, e.parts.Migrations.PortableModule().WrapConnector)
+	if e.policies != nil {
+		wrappers = append(wrappers, e.policies.WrapConnector)
 	}
-	if e.parts.Config.Tenant != "" {
-		wrappers = append(wrappers, e.filters.WrapConnector)
+	if e.parts.Migrations.IsPortable() {
+		wrappers = append(wrappers, e.parts.Migrations.PortableModule().WrapConnector)
 	}
 	if tracedetail.AnyEnabled() {
 		wrappers = append(wrappers, sqltrace.WrapSQLite)
@@ -380,9 +388,6 @@ func (e *Engine) Stats() engine.Stats {
 }
 
 func (e *Engine) InternalQuerier() sqlrows.Querier { return e.readPool.DB }
-
-// FilterWarnings describes each statement that has reached the rows of other tenants.
-func (e *Engine) FilterWarnings() []string { return e.filters.Warnings() }
 
 // Follow starts to track which pages of the open file change, as moduledb.DB.Follow describes.
 func (e *Engine) Follow(ctx context.Context, resumeToken string) (*Follower, error) {

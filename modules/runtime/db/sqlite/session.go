@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"holon/modules/runtime/db/owntables"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqldriver"
 	"holon/modules/runtime/db/sqlrows"
@@ -39,7 +40,8 @@ func (s *session) CleanUpAfter(ctx context.Context, tx *sqldriver.StoreTx) error
 	for _, pragma := range sqldriver.SessionPragmas {
 		script += "PRAGMA " + pragma + " = OFF;"
 	}
-	const selectTemporary = `SELECT type, name FROM sqlite_temp_schema WHERE type <> 'index' AND name <> 'sqlite_sequence' ORDER BY rowid DESC`
+	const selectTemporary = `SELECT type, name FROM sqlite_temp_schema WHERE type <> 'index' AND name <> 'sqlite_sequence'
+		AND NOT (type = 'trigger' AND name GLOB '` + owntables.Prefix + `*') ORDER BY rowid DESC` // those enforce the policies
 	err := sqlrows.ForEach(ctx, s.conn, selectTemporary, nil, []any{&kind, &name}, func() {
 		script += fmt.Sprintf("DROP %s IF EXISTS temp.%s;", kind, sqlconn.QuoteName(name))
 	})

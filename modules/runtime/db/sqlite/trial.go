@@ -81,7 +81,9 @@ func (t *trial) copyTo(ctx context.Context, path string) (owner string, err erro
 // engineFor returns a silent engine for the copy at path, with the migrations of this release.
 func (t *trial) engineFor(module, path string) *Engine {
 	live := &t.live.own.parts.Migrations
-	parts := engine.NewParts(engine.Config{Module: module, Dir: filepath.Dir(path), Migrations: live.ModuleFiles, Log: slog.New(slog.DiscardHandler)})
+	parts := engine.NewParts(engine.Config{Module: module, Dir: filepath.Dir(path), Migrations: live.ModuleFiles, Log: slog.New(slog.DiscardHandler),
+		Tenant: live.Tenant, SharedTables: live.SharedTables})
+	parts.Migrations.ReservedTables = live.ReservedTables
 	parts.Migrations.Parts = live.Parts
 	parts.Migrations.HandedOver = live.HandedOver
 	if t.withRows {
@@ -95,7 +97,7 @@ func (t *trial) engineFor(module, path string) *Engine {
 // migrate migrates the file of an engine that is not started.
 func (t *trial) migrate(ctx context.Context, e *Engine) (err error) {
 	defer func() { err = errors.Join(err, e.ReleaseResources()) }()
-	if e.writePool, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(e.file.path), 1, e.driverWrappers()...); err != nil {
+	if err := e.openWritePool(); err != nil {
 		return err
 	}
 	migrations := &e.parts.Migrations
@@ -116,6 +118,11 @@ func (t *trial) migrate(ctx context.Context, e *Engine) (err error) {
 	failure := m.migrate(ctx)
 	t.upgrade.Took = time.Since(began)
 	t.upgrade.Fail(migrations.ExplainTableNameCollision(failure))
+	if failure == nil && migrations.Tenant != "" {
+		if _, t.upgrade.PolicyGaps, err = readPolicies(ctx, e.writePool, migrations); err != nil {
+			return err
+		}
+	}
 	const selectNeedsRules = `SELECT EXISTS (SELECT 1 FROM holon_needs WHERE part = $1 AND version > 0)`
 	return e.writePool.QueryRowContext(ctx, selectNeedsRules, migrate.RulesPart).Scan(&t.upgrade.NeedsRules)
 }

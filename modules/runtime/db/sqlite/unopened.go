@@ -57,7 +57,10 @@ func (s unopened) Neighbors(context.Context) (modules []string, err error) {
 	return modules, err
 }
 
-func (unopened) PolicyGaps(context.Context, sqlconn.DBTX) (string, error) { return "", nil }
+func (s unopened) PolicyGaps(ctx context.Context, db sqlconn.DBTX) (string, error) {
+	_, gaps, err := readPolicies(ctx, db, &s.own.parts.Migrations)
+	return gaps, err
+}
 
 func (s unopened) QueryAllRows(ctx context.Context, query string) (result string, err error) {
 	err = s.Read(ctx, func(db sqlconn.DBTX) error { return db.QueryRowContext(ctx, query).Scan(&result) })

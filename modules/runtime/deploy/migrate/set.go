@@ -13,6 +13,7 @@ import (
 
 	"holon/modules/runtime/db/owntables"
 	"holon/modules/runtime/db/portable"
+	"holon/modules/runtime/db/rowsecurity"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlrows"
 	"holon/modules/runtime/db/store"
@@ -22,8 +23,9 @@ import (
 // Set holds all migrations that this binary has for one database: the module's own, and those of attached components such as
 // the event log. Both engines use it to compare a database with this binary.
 type Set struct {
-	// Tenant is moduledb.Params.Tenant.
+	// Tenant and SharedTables are those of moduledb.Params.
 	Tenant          tenancy.Name
+	SharedTables    []string
 	Module, Release string
 	// ModuleFiles are the migrations of the module itself.
 	ModuleFiles fs.FS
@@ -167,5 +169,5 @@ func (s *Set) SQLiteFiles(files fs.FS) fs.FS {
 	if s.Tenant == "" {
 		return portable.RewriteForSQLite(files)
 	}
-	return portable.RewriteForSQLite(portable.WithoutRowSecurity(files))
+	return portable.RewriteForSQLite(rowsecurity.ForSQLite(files))
 }

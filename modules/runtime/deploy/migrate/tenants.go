@@ -4,9 +4,53 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/pressly/goose/v3"
+
+	"holon/modules/runtime/db/owntables"
+	"holon/modules/runtime/db/rowsecurity"
 	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlrows"
+	"holon/modules/runtime/db/tenanttables"
 )
+
+// IsSharedTable reports whether a table needs no policy, because the module declares it as shared, or because it is holon's.
+func (s *Set) IsSharedTable(name string) bool {
+	isName := func(declared string) bool { return strings.EqualFold(declared, name) }
+	isReserved := owntables.HasPrefix(name) || slices.Contains(s.reservedTableNames(), name)
+	isHolons := isReserved && !slices.Contains(s.ownTables(), name)
+	return isHolons || slices.ContainsFunc(s.SharedTables, isName)
+}
+
+// TenantDeclarations returns what the module's migrations for SQLite say about its tables.
+func (s *Set) TenantDeclarations() rowsecurity.Declarations {
+	d := rowsecurity.Declarations{Tenant: s.Tenant, IsShared: s.IsSharedTable}
+	for _, m := range s.OwnMigrations() {
+		d.Follow(m.up)
+	}
+	return d
+}
+
+// UndeclaredGaps returns a gap for each of the tables, which neither have a tenant's column nor are shared. It returns none if a later release
+// has migrated the data, because only that release knows whether its new tables are shared. prefix qualifies the name of a table.
+func (s *Set) UndeclaredGaps(ctx context.Context, db sqlrows.Querier, prefix string, tables []string) (gaps []string, err error) {
+	for _, table := range tables {
+		gaps = append(gaps, tenanttables.UndeclaredGap(s.Tenant, table))
+	}
+	latest := s.LatestMigrationVersions()[s.Module]
+	if gaps == nil || latest == 0 { // without migrations, there may be no table of versions
+		return gaps, nil
+	}
+	var applied int64
+	if err := db.QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+prefix+goose.DefaultTablename).Scan(&applied); err != nil {
+		return nil, fmt.Errorf("read the schema version of %s: %w", s.Module, err)
+	}
+	if applied > latest {
+		return nil, nil
+	}
+	return gaps, nil
+}
 
 // tenantsPart is the row of holon_needs in a database whose keys have tenants. It is for a [TenantsWatch]. A start compares the
 // declarations instead.

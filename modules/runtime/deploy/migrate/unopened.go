@@ -56,8 +56,7 @@ type Validator interface {
 	Disconnect()
 }
 
-// PolicyGaps describes where row-level security would not keep the module's tenants apart. It is empty on SQLite. db must
-// come from Read.
+// PolicyGaps describes where row-level security would not keep the module's tenants apart. db must come from Read.
 func (u Unopened) PolicyGaps(ctx context.Context, db sqlconn.DBTX) (string, error) {
 	return u.engine.PolicyGaps(ctx, db)
 }

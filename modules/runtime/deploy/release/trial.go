@@ -115,7 +115,7 @@ func (t migrationTrial) changesData() bool { return t.plan.owner != "" && len(t.
 
 // needsPolicies reports whether this release or the one before relies on row-level security to keep its tenants apart.
 func (t migrationTrial) needsPolicies() bool {
-	return t.plan.db.Shared() && (t.plan.db.Tenant() != "" || t.plan.dropsTenants())
+	return t.plan.db.Tenant() != "" || t.plan.db.Shared() && t.plan.dropsTenants()
 }
 
 // reportPolicyGaps refuses a release whose tenants would see each other's rows, before any migration has run.
@@ -126,13 +126,13 @@ func (t migrationTrial) reportPolicyGaps(ctx context.Context) error {
 	p := t.plan
 	gaps := t.PolicyGaps
 	var err error
-	if t.steps() == 0 && p.owner != "" && !p.isUnchanged() {
+	if t.steps() == 0 && p.owner != "" {
 		err = p.source.Read(ctx, func(db sqlconn.DBTX) (err error) {
 			gaps, err = t.Data.PolicyGaps(ctx, db)
 			return err
 		})
 	}
-	remedy := "Add those statements to a migration. A table that all tenants share can have the policy USING (true)."
+	remedy := "The manual's reference on tenants has the rules for tables and keys."
 	if p.dropsTenants() {
 		remedy = "Keep modules.Tenant for this module, or add a migration with ALTER TABLE … FORCE ROW LEVEL SECURITY."
 	}

@@ -12,6 +12,7 @@ import (
 
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlscan"
+	"holon/modules/runtime/db/tenanttables"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -32,9 +33,6 @@ type Tenancy struct {
 
 // Roles are values for the setting role. Node is that of a new connection, which is usually "none".
 type Roles struct{ Tenants, Node string }
-
-// SettingPrefix and the name of the context value form the setting that policies read.
-const SettingPrefix = "app."
 
 // ApplyTo must be called before db is used. db must come from [Pool.Open].
 func (t *Tenancy) ApplyTo(db *sql.DB) { db.Driver().(*connector).sessionConfig.tenancy = t }
@@ -90,7 +88,7 @@ func (id identity) steps(next statementKind) []*pipelineStep {
 	if id.tenant.IsAll {
 		role = id.roles.Node
 	}
-	setting := SettingPrefix + string(id.name)
+	setting := tenanttables.SettingOf(id.name)
 	hasRowSecurity := strconv.FormatBool(id.tenant.ID != "")
 	if next != kindOther && id.beginsWithRole && id.tenant.ID != "" {
 		return []*pipelineStep{newStep(setTenant, setting, id.tenant.ID)}
@@ -102,7 +100,7 @@ func (id identity) steps(next statementKind) []*pipelineStep {
 	}
 	return []*pipelineStep{
 		newUnpreparedStep("SET LOCAL role = " + sqlconn.QuoteText(role)),
-		newUnpreparedStep("SET LOCAL " + SettingPrefix + sqlconn.QuoteName(string(id.name)) + " = " + sqlconn.QuoteText(id.tenant.ID)),
+		newUnpreparedStep("SET LOCAL " + sqlconn.QuoteName(setting) + " = " + sqlconn.QuoteText(id.tenant.ID)),
 		newUnpreparedStep("SET LOCAL row_security = " + hasRowSecurity),
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"modernc.org/sqlite"
 
 	"holon/modules/runtime/db/portable"
+	"holon/modules/runtime/db/rowsecurity"
 )
 
 // BusyTimeout is how long a statement waits for a lock that another program holds on the file.
@@ -27,6 +28,7 @@ const BusyTimeout = 5 * time.Second
 // NewConnector returns the connector of SQLite's driver, with each wrapper applied.
 func NewConnector(dsn string, wrappers ...func(driver.Connector) driver.Connector) (driver.Connector, error) {
 	portable.RegisterFunctions()
+	rowsecurity.RegisterFunctions()
 	c, err := sqlite.NewConnector(dsn)
 	if err != nil {
 		return nil, fmt.Errorf("open database: %w", err)

@@ -1,0 +1,37 @@
+package sqlite
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"holon/modules/runtime/db/rowsecurity"
+	"holon/modules/runtime/db/sqlrows"
+	"holon/modules/runtime/deploy/migrate"
+)
+
+// readPolicies reads the schema of a module with tenants, and describes where its policies would not keep them apart.
+func readPolicies(ctx context.Context, db sqlrows.Querier, migrations *migrate.Set) (_ *rowsecurity.Schema, gaps string, err error) {
+	schema, err := rowsecurity.ReadSchema(ctx, db, migrations.TenantDeclarations())
+	if err != nil {
+		return nil, "", err
+	}
+	undeclared, err := migrations.UndeclaredGaps(ctx, db, "", schema.Undeclared())
+	return schema, strings.Join(append(undeclared, schema.Gaps()...), "; "), err
+}
+
+// enforcePolicies makes all later statements of a module with tenants run as their tenant. It must follow newWriter, because a change of
+// temp_store drops the temporary triggers.
+func (e *Engine) enforcePolicies(ctx context.Context) error {
+	if e.policies == nil {
+		return nil
+	}
+	schema, gaps, err := readPolicies(ctx, e.writeConn.Conn, &e.parts.Migrations)
+	if err != nil {
+		return err
+	}
+	if gaps != "" {
+		return fmt.Errorf("policies would not keep its tenants apart: %s", gaps)
+	}
+	return e.policies.Activate(ctx, schema, e.writeConn.Conn)
+}
