@@ -16,6 +16,8 @@ import (
 type sqlReleases struct {
 	t                       *testing.T
 	old, current, schemaDir string
+	// moreEnv has further variables for the program.
+	moreEnv []string
 }
 
 func newSQLReleases(t *testing.T, old string) sqlReleases {
@@ -29,7 +31,7 @@ func (r sqlReleases) addMigration(file, up string) {
 }
 
 func (r sqlReleases) env() []string {
-	return []string{sqlprogram.MigrationsVariable + "=" + r.schemaDir}
+	return append([]string{sqlprogram.MigrationsVariable + "=" + r.schemaDir}, r.moreEnv...)
 }
 
 // serve starts a node, and requires the result of each statement. steps has a module, a statement and a result, again and again.
@@ -52,16 +54,20 @@ func (r sqlReleases) command(binary string, code int, args ...string) string {
 }
 
 // refusedStart returns the output of a node that must refuse its data.
-func (r sqlReleases) refusedStart(binary, dir string) string {
+func (r sqlReleases) refusedStart(binary, dir string, flags ...string) string {
 	r.t.Helper()
 	const free = "127.0.0.1:0"
-	return r.command(binary, 65, "run", "--data-dir", dir, "--http-addr", free, "--admin-addr", free, "--node-addr", free, "--gossip-addr", free)
+	run := []string{"run", "--data-dir", dir, "--http-addr", free, "--admin-addr", free, "--node-addr", free, "--gossip-addr", free}
+	return r.command(binary, 65, append(run, flags...)...)
 }
 
-func TestPortableRulesAfterAnUpgrade(t *testing.T) {
+func TestSQLAfterAnUpgrade(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	old := buildTestProgram(t, "0.6", "sqlprogram", "Main(%q)")
+	t.Run("tenants on SQLite", func(t *testing.T) { upgradeTenantsOnSQLite(t, old) })
+	t.Run("tenants on PostgreSQL", func(t *testing.T) { upgradeTenantsOnPostgres(t, old) })
+
 	const people = `CREATE TABLE people (id bigserial PRIMARY KEY, name text NOT NULL, code varchar(3));
 		CREATE UNIQUE INDEX people_by_name ON people (lower(name));`
 	const funds = `CREATE TABLE funds (id bigserial PRIMARY KEY, amount numeric(20, 2) NOT NULL);`

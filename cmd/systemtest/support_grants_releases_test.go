@@ -42,7 +42,7 @@ var firstGrantsEdits = []sourceEdit{
 	{"main.go", `"holon/cmd"`, ``},
 	{"main.go", `applicationfx.Module()`, `applicationfx.ExtendedModule()`},
 	{grantsBudgetFile, `"grants/modules/budget"`, `"grants/modules/budget"; "grants/release"`},
-	{grantsBudgetFile, `Database(migrations)`, `Database(release.Migrations("budget"))`},
+	{grantsBudgetFile, `Database(migrations)`, `Database(release.Migrations("budget")), modules.SharedTables("donors", "pledges")`},
 	{grantsModuleFile, `Database(migrations)`, `Database(testMigrations)`},
 	{grantsModuleFile, `application.Event.Key`, `runKeyOf`},
 	{grantsServiceFile, `eventOf(*a).Key()`, `application.DraftIsIdle.Key(eventOf(*a))`},

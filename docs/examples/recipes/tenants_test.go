@@ -106,7 +106,13 @@ func declaringModule() modules.Module {
 func TestEachTenantHasItsOwnRows(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	n := modulestest.Start(t, modulestest.Wire.OnPostgres(), []modules.Module{gatewayfx.Module(), userfx.Module(), declaringModule()})
+	for _, mode := range []modulestest.Mode{modulestest.InProcess, modulestest.Wire.OnPostgres()} {
+		t.Run(mode.Name, func(t *testing.T) { requireOwnRows(t, mode) })
+	}
+}
+
+func requireOwnRows(t *testing.T, mode modulestest.Mode) {
+	n := modulestest.Start(t, mode, []modules.Module{gatewayfx.Module(), userfx.Module(), declaringModule()})
 	_, token := n.SignUp(t, "ada@example.com")
 	add := func(tenant uuid.UUID, number string) modulestest.Reply {
 		return n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/invoices", Token: token,

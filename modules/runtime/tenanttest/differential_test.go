@@ -215,8 +215,8 @@ func compareDeployments(t *testing.T, seed int) {
 		scripts[id] = scriptOf(seed, i)
 		alone[id] = play(t, startSite(t, program{}, modulestest.InProcess, 1), map[string][]operation{"": scripts[id]})[""]
 	}
-	onSQLite := program{hasTenants: true, reliesOnPolicies: os.Getenv("HOLON_TEST_ENGINE") == "postgres"}
-	onPostgres := program{hasTenants: true, reliesOnPolicies: true}
+	onSQLite := program{hasTenants: true}
+	onPostgres := program{hasTenants: true, checksAtCommit: true}
 	for name, start := range map[string]func(*testing.T) site{
 		"one process": func(t *testing.T) site { return startSite(t, onSQLite, modulestest.InProcess, 1) },
 		"split":       func(t *testing.T) site { return startSite(t, onSQLite, modulestest.Wire, 1) },

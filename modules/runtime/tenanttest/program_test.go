@@ -79,21 +79,21 @@ func (c ledgerClient) Book(ctx context.Context, o operation) (outcome, error)   
 // program describes one build of the program.
 type program struct {
 	hasTenants, lacksTenantOf bool
-	// reliesOnPolicies leaves the tenant out of each WHERE.
-	reliesOnPolicies bool
+	// checksAtCommit adds a trigger that only PostgreSQL has.
+	checksAtCommit bool
 	// feed is set by the start of the ledger module.
 	feed *events.Feed[invoice]
 }
 
 func (p *program) modules() []modules.Module {
 	billing := modules.New(contract.Contract{Module: "billing", Major: 1, Methods: []contract.Described{operate}, Topics: []contract.AnyTopic{issued, due, mailed, paid}},
-		p.database("invoices", "number text, cents bigint, PRIMARY KEY (tenant, number)"), p.newTable, newBilling,
+		p.database("invoices", "number text, cents bigint, PRIMARY KEY (tenant, number)"), newTable, newBilling,
 		modules.Serve(func(l rpc.Link) Billing { return billingClient(rpc.Bind(l, operate)) },
 			func(b *billing) []rpc.Handler { return []rpc.Handler{rpc.Handle(operate, b.operate)} }),
 		modules.Inbound(paid),
 		modules.Flow(collect, (*billing).collect, modules.Signal(paid, byNumber)))
 	ledger := modules.New(contract.Contract{Module: "ledger", Major: 1, Methods: []contract.Described{book}},
-		p.database("lines", "id bigserial PRIMARY KEY, kind text, number text, cents bigint"), p.newTable, newLedger, modules.SharedCommits(),
+		p.database("lines", "id bigserial PRIMARY KEY, kind text, number text, cents bigint"), newTable, newLedger, modules.SharedCommits(),
 		modules.Serve(func(l rpc.Link) Ledger { return ledgerClient(rpc.Bind(l, book)) },
 			func(l *ledger) []rpc.Handler { return []rpc.Handler{rpc.Handle(book, l.book)} }),
 		modules.On(issued, (*ledger).noteIssued), modules.On(due, (*ledger).noteDue), modules.Job(mailed, (*ledger).sendMail),
@@ -108,12 +108,13 @@ func (p *program) modules() []modules.Module {
 }
 
 func (p *program) database(table, columns string) modules.Option {
-	up := fmt.Sprintf("CREATE TABLE %s (tenant text NOT NULL, %s);", table, columns)
+	up := fmt.Sprintf("CREATE TABLE %s (tenant text NOT NULL DEFAULT 'alone', %s);", table, columns)
 	if p.hasTenants {
+		up = strings.Replace(up, "'alone'", "current_setting('app.tenant')", 1)
 		up += fmt.Sprintf(`ALTER TABLE %[1]s ENABLE ROW LEVEL SECURITY; CREATE POLICY own_rows ON %[1]s USING (tenant = current_setting('app.tenant'));`, table)
 	}
 	file := "-- +holon portable\n-- +goose Up\n" + up + "\n"
-	if p.reliesOnPolicies {
+	if p.checksAtCommit {
 		file = "-- +goose Up\n" + up + fmt.Sprintf(checkAtCommit, table)
 	}
 	return modules.Database(fstest.MapFS{"1_table.sql": {Data: []byte(file)}})
@@ -125,23 +126,13 @@ const checkAtCommit = `
 	CREATE CONSTRAINT TRIGGER check_tenant AFTER INSERT ON %[1]s INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION check_tenant();
 `
 
-// table runs statements whose first parameter is the tenant. OWN stands for the filter.
-type table struct {
-	db     *sql.DB
-	filter string
-}
+// table runs statements, none of which has a filter for the tenant.
+type table struct{ db *sql.DB }
 
-func (p *program) newTable(db *sql.DB) table {
-	if p.reliesOnPolicies {
-		return table{db, "$1::text IS NOT NULL"}
-	}
-	return table{db, "tenant = $1"}
-}
+func newTable(db *sql.DB) table { return table{db} }
 
 func (t table) list(ctx context.Context, statement string, args ...any) (string, error) {
-	id, _ := tenant.Of(ctx) // the program without tenants has none
-	statement = strings.ReplaceAll(statement, "OWN", t.filter)
-	rows, err := storage.Select(ctx, t.db, func(row *string) []any { return []any{row} }, statement, append([]any{cmp.Or(id, "alone")}, args...)...)
+	rows, err := storage.Select(ctx, t.db, func(row *string) []any { return []any{row} }, statement, args...)
 	return strings.Join(rows, "\n"), err
 }
 
@@ -172,13 +163,13 @@ func (b *billing) operate(ctx context.Context, o operation) (outcome, error) {
 func (b *billing) change(ctx context.Context, verb string, i invoice) (result any, err error) {
 	switch verb {
 	case "issue":
-		total, err := b.list(ctx, `INSERT INTO invoices VALUES ($1, $2, $3)
+		total, err := b.list(ctx, `INSERT INTO invoices (number, cents) VALUES ($1, $2)
 			ON CONFLICT (tenant, number) DO UPDATE SET cents = invoices.cents + excluded.cents RETURNING CAST(cents AS text)`, i.Number, i.Cents)
 		return total, cmp.Or(err, b.outbox.Publish(ctx, issued.Fact(i)))
 	case "delete":
-		return b.list(ctx, `DELETE FROM invoices WHERE OWN AND number = $2 RETURNING CAST(cents AS text)`, i.Number)
+		return b.list(ctx, `DELETE FROM invoices WHERE number = $1 RETURNING CAST(cents AS text)`, i.Number)
 	case "list":
-		return b.list(ctx, `SELECT number || ' ' || cents FROM invoices WHERE OWN ORDER BY 1`)
+		return b.list(ctx, `SELECT number || ' ' || cents FROM invoices ORDER BY 1`)
 	case "remind":
 		return nil, b.outbox.PublishAt(ctx, time.Now().Add(time.Hour), due.Fact(i))
 	case "do not remind":
@@ -225,14 +216,13 @@ func newLedger(t table, replies *idempotency.Store) *ledger {
 }
 
 func (l *ledger) addLine(ctx context.Context, kind string, i invoice) error {
-	id, _ := tenant.Of(ctx) // the program without tenants has none
-	return storage.ExecOne(ctx, l.db, nil, `INSERT INTO lines (tenant, kind, number, cents) VALUES ($1, $2, $3, $4)`, cmp.Or(id, "alone"), kind, i.Number, i.Cents)
+	return storage.ExecOne(ctx, l.db, nil, `INSERT INTO lines (kind, number, cents) VALUES ($1, $2, $3)`, kind, i.Number, i.Cents)
 }
 
 func (l *ledger) book(ctx context.Context, o operation) (outcome, error) {
 	if o.Verb == "list" { // the lines of one kind and number are in the order of their events
-		lines, err := l.list(ctx, `SELECT kind || ' ' || number || ' ' || cents FROM lines WHERE OWN AND kind <> 'turnover' ORDER BY kind, number, id`)
-		turnover, sumErr := l.list(ctx, `SELECT 'turnover ' || coalesce(sum(cents), 0) FROM lines WHERE OWN AND kind = 'turnover'`)
+		lines, err := l.list(ctx, `SELECT kind || ' ' || number || ' ' || cents FROM lines WHERE kind <> 'turnover' ORDER BY kind, number, id`)
+		turnover, sumErr := l.list(ctx, `SELECT 'turnover ' || coalesce(sum(cents), 0) FROM lines WHERE kind = 'turnover'`)
 		return outcome{lines + "\n" + turnover}, cmp.Or(err, sumErr)
 	}
 	result, _, err := idempotency.Do(ctx, l.replies, "ledger."+o.Verb, o.Once, func(ctx context.Context) (outcome, error) {

@@ -45,7 +45,7 @@ func main() {
 	program.Modules[1] = program.Modules[1].With(modules.SharedByTenants())
 	program.Modules = append(program.Modules, modules.New(contract.Contract{Module: "ledger", Major: 1, Topics: []contract.AnyTopic{wasAdded}},
 		modules.Database(fstest.MapFS{"00001_entries.sql": {Data: []byte(schema)}}),
-		modules.Tenant(tenant),
+		modules.Tenant(tenant), modules.SharedTables("received", "holds"),
 		modules.On(wasAdded, receive),
 		modules.Handler(modules.HTTP{Prefix: "/entries/", Access: web.Public, Handler: newHandler})))
 	os.Exit(program.Main())

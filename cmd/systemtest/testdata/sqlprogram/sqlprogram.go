@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path"
 	"path/filepath"
 
 	"holon/cmd"
@@ -19,7 +20,12 @@ import (
 // MigrationsVariable names a folder, in which each subfolder has the migrations of the module with its name.
 const MigrationsVariable = "SQLPROGRAM_MIGRATIONS"
 
-// Main runs the program. POST /MODULE/ takes a statement with one text as its result.
+// TenantsVariable gives the program tenants, if it is set.
+const TenantsVariable = "SQLPROGRAM_TENANTS"
+
+var tenant = contract.ContextValue[string]{Name: "tenant"}
+
+// Main runs the program. POST /MODULE/TENANT takes a statement with one text as its result. The tenant may be empty.
 func Main(version string) int {
 	all := []modules.Module{gatewayfx.Module()}
 	root := os.Getenv(MigrationsVariable)
@@ -29,6 +35,9 @@ func Main(version string) int {
 			modules.Database(os.DirFS(filepath.Join(root, folder.Name()))),
 			modules.Handler(modules.HTTP{Prefix: "/" + folder.Name() + "/", Access: web.Public, Handler: newHandler})))
 	}
+	if os.Getenv(TenantsVariable) != "" {
+		all[0] = all[0].With(modules.Tenant(tenant))
+	}
 	return cmd.Program{Name: "sqlprogram", Version: version, Modules: all}.Main()
 }
 
@@ -36,8 +45,12 @@ func newHandler(db *sql.DB) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var result []byte
 		statement, err := io.ReadAll(r.Body)
+		ctx := r.Context()
+		if _, id := path.Split(r.URL.Path); err == nil && id != "" {
+			ctx, err = tenant.With(ctx, id)
+		}
 		if err == nil {
-			err = db.QueryRowContext(r.Context(), string(statement)).Scan(&result)
+			err = db.QueryRowContext(ctx, string(statement)).Scan(&result)
 		}
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusConflict)

@@ -126,7 +126,7 @@ func (t migrationTrial) reportPolicyGaps(ctx context.Context) error {
 	p := t.plan
 	gaps := t.PolicyGaps
 	var err error
-	if t.steps() == 0 && p.owner != "" {
+	if len(t.Pending) == 0 && p.owner != "" {
 		err = p.source.Read(ctx, func(db sqlconn.DBTX) (err error) {
 			gaps, err = t.Data.PolicyGaps(ctx, db)
 			return err

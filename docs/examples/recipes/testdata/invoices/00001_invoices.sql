@@ -1,3 +1,4 @@
+-- +holon portable
 -- +goose Up
 CREATE TABLE invoices (
   tenant uuid NOT NULL DEFAULT current_setting('app.tenant')::uuid,

@@ -64,7 +64,8 @@ func Modules() []modules.Module {
 }
 
 func declare(name, migrationsFolder string) modules.Module {
-	return modules.New(contract.Contract{Module: name, Major: 1}, modules.Database(release.Migrations(migrationsFolder)))
+	return modules.New(contract.Contract{Module: name, Major: 1}, modules.Database(release.Migrations(migrationsFolder)),
+		modules.SharedTables("receipts", "boxes", "visits"))
 }
 
 func daily(name string) any {

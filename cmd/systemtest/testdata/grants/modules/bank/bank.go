@@ -76,7 +76,7 @@ func Module() modules.Module {
 		}
 		return handlers
 	}
-	m := modules.New(c, modules.Database(release.Migrations("bank")), modules.Serve(newClient, newHandlers))
+	m := modules.New(c, modules.Database(release.Migrations("bank")), modules.SharedTables("bank_accounts"), modules.Serve(newClient, newHandlers))
 	if name != "bank" {
 		m = m.With(modules.RenamedFrom("bank"))
 	}

@@ -13,13 +13,12 @@ import (
 	"holon/transport/events"
 	"holon/transport/status"
 
-	"grants/foundation"
 	"grants/modules/application"
 )
 
 // store has the module's SQL, which runs on SQLite and on PostgreSQL. Each write of an application also publishes WasChanged.
 //
-// Each statement names the foundation, because SQLite has no row-level security.
+// No statement names the foundation. The tables' policies keep each one to the context's.
 type store struct {
 	db     *sql.DB
 	outbox *events.Outbox
@@ -32,8 +31,7 @@ func (s *store) transact(ctx context.Context, fn func(context.Context) error) er
 }
 
 func (s *store) get(ctx context.Context, id int64) (a application.Application, err error) {
-	err = s.db.QueryRowContext(ctx, `SELECT `+columns+` FROM applications WHERE foundation = $1 AND id = $2`,
-		foundation.Of(ctx), id).Scan(fields(&a)...)
+	err = s.db.QueryRowContext(ctx, `SELECT `+columns+` FROM applications WHERE id = $1`, id).Scan(fields(&a)...)
 	if errors.Is(err, sql.ErrNoRows) {
 		return a, notFound(id)
 	}
@@ -48,25 +46,25 @@ func (s *store) list(ctx context.Context, r application.ListRequest) (contract.P
 	pattern := storage.Containing(r.Search)
 	return newestFirst.Page(r.PageRequest, func(after int64, limit int) ([]application.Application, error) {
 		return storage.Select(ctx, s.db, fields, `SELECT `+columns+` FROM applications
-			WHERE foundation = $1 AND (owner = $2 OR $3 AND status <> 'draft')
-			  AND ($4 = '' OR status = $4) AND fund_id = coalesce($5, fund_id)
-			  AND lower(title || ' ' || applicant) LIKE lower($6) ESCAPE '\'
-			  AND id < $7 ORDER BY id DESC LIMIT $8`,
-			foundation.Of(ctx), contract.PrincipalOf(ctx).Subject, isStaff(ctx), r.Status, r.FundID, pattern, after, limit)
+			WHERE (owner = $1 OR $2 AND status <> 'draft')
+			  AND ($3 = '' OR status = $3) AND fund_id = coalesce($4, fund_id)
+			  AND lower(title || ' ' || applicant) LIKE lower($5) ESCAPE '\'
+			  AND id < $6 ORDER BY id DESC LIMIT $7`,
+			contract.PrincipalOf(ctx).Subject, isStaff(ctx), r.Status, r.FundID, pattern, after, limit)
 	})
 }
 
 // insert gives the application its foundation's next number. Transactions are serializable, so no two applications get the same.
 func (s *store) insert(ctx context.Context, a application.Application) (application.Application, error) {
-	return s.write(ctx, `INSERT INTO applications (foundation, id, owner, applicant, title, summary, fund_id, cents)
-		VALUES ($1, (SELECT coalesce(max(id), 0) + 1 FROM applications WHERE foundation = $1), $2, $3, $4, $5, $6, $7)`,
-		foundation.Of(ctx), a.Owner, a.Applicant, a.Title, a.Summary, a.FundID, a.Cents)
+	return s.write(ctx, `INSERT INTO applications (id, owner, applicant, title, summary, fund_id, cents)
+		VALUES ((SELECT coalesce(max(id), 0) + 1 FROM applications), $1, $2, $3, $4, $5, $6)`,
+		a.Owner, a.Applicant, a.Title, a.Summary, a.FundID, a.Cents)
 }
 
 func (s *store) update(ctx context.Context, a application.Application) (application.Application, error) {
-	return s.write(ctx, `UPDATE applications SET title = $3, summary = $4, fund_id = $5, cents = $6,
-		granted_cents = $7, status = $8, submitted_at = $9 WHERE foundation = $1 AND id = $2`,
-		foundation.Of(ctx), a.ID, a.Title, a.Summary, a.FundID, a.Cents, a.GrantedCents, a.Status, a.SubmittedAt)
+	return s.write(ctx, `UPDATE applications SET title = $2, summary = $3, fund_id = $4, cents = $5,
+		granted_cents = $6, status = $7, submitted_at = $8 WHERE id = $1`,
+		a.ID, a.Title, a.Summary, a.FundID, a.Cents, a.GrantedCents, a.Status, a.SubmittedAt)
 }
 
 // advance sets the status if the application has one of the statuses in from. So a flow's step can repeat it.
@@ -91,9 +89,9 @@ func (s *store) write(ctx context.Context, statement string, args ...any) (a app
 
 func (s *store) insertReview(ctx context.Context, reviewer user.User, r application.ReviewRequest) (application.Review, error) {
 	review := application.Review{Reviewer: reviewer.Name, Score: r.Score, Comment: r.Comment}
-	err := s.db.QueryRowContext(ctx, `INSERT INTO reviews (foundation, application_id, reviewer_id, reviewer, score, comment)
-		VALUES ($1, $2, $3, $4, $5, $6) RETURNING created_at`,
-		foundation.Of(ctx), r.ID, reviewer.ID, reviewer.Name, r.Score, r.Comment).Scan(&review.CreatedAt)
+	err := s.db.QueryRowContext(ctx, `INSERT INTO reviews (application_id, reviewer_id, reviewer, score, comment)
+		VALUES ($1, $2, $3, $4, $5) RETURNING created_at`,
+		r.ID, reviewer.ID, reviewer.Name, r.Score, r.Comment).Scan(&review.CreatedAt)
 	if storage.UniqueKey(err) == "reviews(foundation, application_id, reviewer_id)" {
 		return review, status.New(status.Conflict, "already_reviewed", "you have already reviewed application %d", r.ID)
 	}
@@ -102,8 +100,7 @@ func (s *store) insertReview(ctx context.Context, reviewer user.User, r applicat
 
 func (s *store) listReviews(ctx context.Context, id int64) ([]application.Review, error) {
 	return storage.Select(ctx, s.db, func(r *application.Review) []any { return []any{&r.Reviewer, &r.Score, &r.Comment, &r.CreatedAt} },
-		`SELECT reviewer, score, comment, created_at FROM reviews WHERE foundation = $1 AND application_id = $2 ORDER BY created_at`,
-		foundation.Of(ctx), id)
+		`SELECT reviewer, score, comment, created_at FROM reviews WHERE application_id = $1 ORDER BY created_at`, id)
 }
 
 const columns = `id, title, summary, fund_id, cents, owner, applicant, status, granted_cents, created_at, submitted_at`

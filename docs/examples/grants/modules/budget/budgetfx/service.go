@@ -8,7 +8,6 @@ import (
 	"holon/modules/storage"
 	"holon/transport/status"
 
-	"grants/foundation"
 	"grants/modules/budget"
 	"grants/roles"
 )
@@ -23,8 +22,8 @@ func (s *service) AddFund(ctx context.Context, r budget.AddFundRequest) (budget.
 		return budget.Fund{}, err
 	}
 	fund := budget.Fund{Name: r.Name, Cents: r.Cents, AvailableCents: r.Cents}
-	err := s.db.QueryRowContext(ctx, `INSERT INTO funds (foundation, name, cents) VALUES ($1, $2, $3) RETURNING id`,
-		foundation.Of(ctx), r.Name, r.Cents).Scan(&fund.ID)
+	err := s.db.QueryRowContext(ctx, `INSERT INTO funds (name, cents) VALUES ($1, $2) RETURNING id`,
+		r.Name, r.Cents).Scan(&fund.ID)
 	if storage.UniqueKey(err) == "funds(foundation, name)" {
 		return fund, status.New(status.Conflict, "name_taken", "a fund is already called %q", r.Name)
 	}
@@ -33,7 +32,7 @@ func (s *service) AddFund(ctx context.Context, r budget.AddFundRequest) (budget.
 
 func (s *service) ListFunds(ctx context.Context, _ struct{}) (budget.FundList, error) {
 	funds, err := storage.Select(ctx, s.db, func(f *budget.Fund) []any { return []any{&f.ID, &f.Name, &f.Cents, &f.AvailableCents} },
-		`SELECT id, name, cents, available_cents FROM fund_balances WHERE foundation = $1 ORDER BY id`, foundation.Of(ctx))
+		`SELECT id, name, cents, available_cents FROM fund_balances ORDER BY id`)
 	return budget.FundList{Items: funds}, err
 }
 
@@ -45,8 +44,7 @@ func (s *service) ListPayouts(ctx context.Context, r budget.FundRequest) (list b
 		return list, err
 	}
 	list.Items, err = storage.Select(ctx, s.db, func(p *budget.Payout) []any { return []any{&p.ApplicationID, &p.Cents, &p.PaidAt} },
-		`SELECT application_id, cents, paid_at FROM awards WHERE foundation = $1 AND fund_id = $2 AND state = 'paid' ORDER BY paid_at`,
-		foundation.Of(ctx), r.ID)
+		`SELECT application_id, cents, paid_at FROM awards WHERE fund_id = $1 AND state = 'paid' ORDER BY paid_at`, r.ID)
 	return list, err
 }
 
@@ -54,10 +52,10 @@ func (s *service) ListPayouts(ctx context.Context, r budget.FundRequest) (list b
 func (s *service) Reserve(ctx context.Context, r budget.Award) (struct{}, error) {
 	return struct{}{}, storage.Transact(ctx, s.db, func(ctx context.Context) error {
 		released := status.New(status.Conflict, "award_released", "the award of application %d was released", r.ApplicationID)
-		err := storage.ExecOne(ctx, s.db, released, `INSERT INTO awards (foundation, application_id, fund_id, cents, state)
-			VALUES ($1, $2, $3, $4, 'reserved')
+		err := storage.ExecOne(ctx, s.db, released, `INSERT INTO awards (application_id, fund_id, cents, state)
+			VALUES ($1, $2, $3, 'reserved')
 			ON CONFLICT (foundation, application_id) DO UPDATE SET state = awards.state WHERE awards.state <> 'released'`,
-			foundation.Of(ctx), r.ApplicationID, r.FundID, r.Cents)
+			r.ApplicationID, r.FundID, r.Cents)
 		if err != nil {
 			return err
 		}
@@ -71,9 +69,9 @@ func (s *service) Reserve(ctx context.Context, r budget.Award) (struct{}, error)
 
 // Release leaves a row even if nothing is reserved, so that a Reserve that is still on its way is refused.
 func (s *service) Release(ctx context.Context, r budget.Award) (struct{}, error) {
-	_, err := s.db.ExecContext(ctx, `INSERT INTO awards (foundation, application_id, fund_id, cents, state) VALUES ($1, $2, $3, $4, 'released')
+	_, err := s.db.ExecContext(ctx, `INSERT INTO awards (application_id, fund_id, cents, state) VALUES ($1, $2, $3, 'released')
 		ON CONFLICT (foundation, application_id) DO UPDATE SET state = 'released' WHERE awards.state = 'reserved'`,
-		foundation.Of(ctx), r.ApplicationID, r.FundID, r.Cents)
+		r.ApplicationID, r.FundID, r.Cents)
 	return struct{}{}, err
 }
 
@@ -81,13 +79,12 @@ func (s *service) Pay(ctx context.Context, r budget.Award) (struct{}, error) {
 	return struct{}{}, storage.Transact(ctx, s.db, func(ctx context.Context) error {
 		notReserved := status.New(status.Conflict, "not_reserved", "no money is reserved for application %d", r.ApplicationID)
 		return storage.ExecOne(ctx, s.db, notReserved, `UPDATE awards SET state = 'paid', paid_at = coalesce(paid_at, now())
-			WHERE foundation = $1 AND application_id = $2 AND state <> 'released'`, foundation.Of(ctx), r.ApplicationID)
+			WHERE application_id = $1 AND state <> 'released'`, r.ApplicationID)
 	})
 }
 
 func (s *service) availableCents(ctx context.Context, fundID int64) (cents int64, err error) {
-	err = s.db.QueryRowContext(ctx, `SELECT available_cents FROM fund_balances WHERE foundation = $1 AND id = $2`,
-		foundation.Of(ctx), fundID).Scan(&cents)
+	err = s.db.QueryRowContext(ctx, `SELECT available_cents FROM fund_balances WHERE id = $1`, fundID).Scan(&cents)
 	if errors.Is(err, sql.ErrNoRows) {
 		return 0, status.New(status.NotFound, "fund_not_found", "there is no fund %d", fundID)
 	}

@@ -14,7 +14,6 @@ import (
 	"holon/transport/events"
 	"holon/transport/status"
 
-	"grants/foundation"
 	"grants/modules/application"
 	"grants/modules/document"
 )
@@ -39,7 +38,7 @@ func (s *service) List(ctx context.Context, r document.ListRequest) (list docume
 		return list, err
 	}
 	list.Items, err = storage.Select(ctx, s.db, fields,
-		`SELECT `+columns+` FROM documents WHERE foundation = $1 AND application_id = $2 ORDER BY created_at`, foundation.Of(ctx), r.ApplicationID)
+		`SELECT `+columns+` FROM documents WHERE application_id = $1 ORDER BY created_at`, r.ApplicationID)
 	return list, err
 }
 
@@ -52,7 +51,7 @@ func (s *service) Remove(ctx context.Context, r document.ID) (struct{}, error) {
 		return struct{}{}, err
 	}
 	return struct{}{}, storage.Transact(ctx, s.db, func(ctx context.Context) error {
-		if _, err := s.db.ExecContext(ctx, `DELETE FROM documents WHERE foundation = $1 AND id = $2`, foundation.Of(ctx), r.ID); err != nil {
+		if _, err := s.db.ExecContext(ctx, `DELETE FROM documents WHERE id = $1`, r.ID); err != nil {
 			return err
 		}
 		return s.outbox.Publish(ctx, document.WasDiscarded.Fact(r))
@@ -83,9 +82,9 @@ func (s *service) add(ctx context.Context, d document.Document, content io.Reade
 		return added, err
 	}
 	err = storage.Transact(ctx, s.db, func(ctx context.Context) error {
-		err := s.db.QueryRowContext(ctx, `INSERT INTO documents (foundation, id, application_id, name, content_type, bytes)
-			VALUES ($1, $2, $3, $4, $5, $6) RETURNING `+columns,
-			foundation.Of(ctx), id, d.ApplicationID, d.Name, d.ContentType, file.Size).Scan(fields(&added)...)
+		err := s.db.QueryRowContext(ctx, `INSERT INTO documents (id, application_id, name, content_type, bytes)
+			VALUES ($1, $2, $3, $4, $5) RETURNING `+columns,
+			id, d.ApplicationID, d.Name, d.ContentType, file.Size).Scan(fields(&added)...)
 		if err != nil {
 			return err
 		}
@@ -100,8 +99,7 @@ func (s *service) add(ctx context.Context, d document.Document, content io.Reade
 
 // get returns a document if the user may see its application.
 func (s *service) get(ctx context.Context, id string) (d document.Document, err error) {
-	err = s.db.QueryRowContext(ctx, `SELECT `+columns+` FROM documents WHERE foundation = $1 AND id = $2`,
-		foundation.Of(ctx), id).Scan(fields(&d)...)
+	err = s.db.QueryRowContext(ctx, `SELECT `+columns+` FROM documents WHERE id = $1`, id).Scan(fields(&d)...)
 	if err == nil {
 		_, err = s.applications.Get(ctx, application.ID{ID: d.ApplicationID})
 	}

@@ -1,7 +1,7 @@
 -- +holon portable
 -- +goose Up
 CREATE TABLE funds (
-  foundation text NOT NULL,
+  foundation text NOT NULL DEFAULT current_setting('app.foundation'),
   id         bigserial PRIMARY KEY,
   name       text NOT NULL,
   cents      bigint NOT NULL CHECK (cents > 0),
@@ -12,7 +12,7 @@ ALTER TABLE funds ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own_rows ON funds USING (foundation = current_setting('app.foundation'));
 
 CREATE TABLE awards (
-  foundation     text NOT NULL,
+  foundation     text NOT NULL DEFAULT current_setting('app.foundation'),
   application_id bigint NOT NULL,
   fund_id        bigint NOT NULL,
   cents          bigint NOT NULL CHECK (cents > 0),
@@ -20,7 +20,7 @@ CREATE TABLE awards (
   created_at     timestamptz NOT NULL DEFAULT now(),
   paid_at        timestamptz,
   PRIMARY KEY (foundation, application_id),
-  -- A foreign key ignores policies. Without the foundation, it would accept the fund of another.
+  -- A foreign key ignores policies, so holon requires the foundation in it.
   FOREIGN KEY (foundation, fund_id) REFERENCES funds (foundation, id)
 );
 CREATE INDEX awards_by_fund ON awards (foundation, fund_id, state);
@@ -28,9 +28,9 @@ ALTER TABLE awards ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own_rows ON awards USING (foundation = current_setting('app.foundation'));
 
 CREATE VIEW fund_balances AS
-SELECT foundation, id, name, cents,
+SELECT id, name, cents,
   cents - (SELECT CAST(coalesce(sum(a.cents), 0) AS bigint) FROM awards a
-    WHERE a.foundation = f.foundation AND a.fund_id = f.id AND a.state <> 'released') AS available_cents
+    WHERE a.fund_id = f.id AND a.state <> 'released') AS available_cents
 FROM funds f;
 ALTER VIEW fund_balances SET (security_invoker = true);
 
