@@ -16,13 +16,14 @@ import (
 // declaredTable is what the policies of a table say about its rows.
 type declaredTable struct {
 	name, tenantColumn string
-	// isOpen is true if a policy shows all rows to every tenant.
-	hasPolicy, isOpen bool
+	// isShared is true if the module says so, or if a policy shows all rows to every tenant.
+	hasPolicy, isShared bool
 }
 
 // selectPolicies yields each table of the schemas $1 with the expression of each policy. A partition follows its table, and the table of an
 // extension is not the team's.
-const selectPolicies = `SELECT c.oid::bigint, relname::text, polname IS NOT NULL, coalesce(polpermissive, false), coalesce(pg_get_expr(polqual, c.oid), '')
+const selectPolicies = `SELECT c.oid::bigint, nspname::text, relname::text,
+		polname IS NOT NULL, coalesce(polpermissive, false), coalesce(pg_get_expr(polqual, c.oid), '')
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace LEFT JOIN pg_policy ON polrelid = c.oid
 	WHERE nspname = ANY ($1::text[]) AND relkind IN ('r', 'p') AND (relrowsecurity OR NOT relispartition)
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
@@ -32,19 +33,28 @@ const selectPolicies = `SELECT c.oid::bigint, relname::text, polname IS NOT NULL
 func (p tenantProtection) readTables(ctx context.Context, db sqlrows.Querier) (all []*declaredTable, byID map[int64]*declaredTable, err error) {
 	byID = make(map[int64]*declaredTable)
 	var id int64
-	var name, expression string
+	var schema, name, expression string
 	var hasPolicy, isPermissive bool
-	err = sqlrows.ForEach(ctx, db, selectPolicies, []any{p.schemas}, []any{&id, &name, &hasPolicy, &isPermissive, &expression}, func() {
+	into := []any{&id, &schema, &name, &hasPolicy, &isPermissive, &expression}
+	err = sqlrows.ForEach(ctx, db, selectPolicies, []any{p.schemas}, into, func() {
 		if byID[id] == nil {
-			byID[id] = &declaredTable{name: name, hasPolicy: hasPolicy}
+			byID[id] = &declaredTable{name: name, hasPolicy: hasPolicy, isShared: p.isShared(schema, name)}
 			all = append(all, byID[id])
 		}
 		t := byID[id]
 		condition, _ := sqltree.Parse(expression)
 		t.tenantColumn = cmp.Or(t.tenantColumn, tenanttables.ColumnIn(condition, p.migrations.Tenant))
-		t.isOpen = t.isOpen || isPermissive && expression == "true"
+		t.isShared = t.isShared || isPermissive && expression == "true"
 	})
 	return all, byID, err
+}
+
+// isShared takes no table of an adopted schema for holon's, whatever its name.
+func (p tenantProtection) isShared(schema, table string) bool {
+	if schema == p.schemas[0] {
+		return p.migrations.IsSharedTable(table)
+	}
+	return p.migrations.DeclaresShared(table)
 }
 
 // tableGaps describes each table that neither has a tenant's column nor is shared, and each foreign key that could join two tenants.
@@ -56,7 +66,7 @@ func (p tenantProtection) tableGaps(ctx context.Context, db sqlrows.Querier) (ga
 	var undeclared []string
 	for _, t := range tables {
 		switch {
-		case t.tenantColumn != "", t.isOpen, p.migrations.IsSharedTable(t.name):
+		case t.tenantColumn != "", t.isShared:
 		case t.hasPolicy:
 			gaps = append(gaps, fmt.Sprintf("no policy of the table %[1]s names its tenant's column: add CREATE POLICY own_tenant ON %[1]s AS RESTRICTIVE "+
 				"USING (COLUMN = current_setting('%[2]s')) to a migration", t.name, tenanttables.SettingOf(p.migrations.Tenant)))

@@ -5,8 +5,8 @@
 //     files which policy each table has at their end (policy.go).
 //   - [ReadSchema] compares those declarations with the file, and finds what the start must refuse (schema.go).
 //   - An [Enforcer] wraps SQLite's driver (driver.go). In a tenant's statement, it replaces each table that is read with a subquery of the
-//     tenant's rows, and adds the filter to the table that is changed (rewrite.go, target.go). It refuses changes of the schema, which it
-//     reads only once (statement.go).
+//     tenant's rows, and adds the filter to the table that is changed (rewrite.go and target.go, with reference.go and rowid.go). It
+//     refuses changes of the schema, which it reads only once (statement.go).
 //   - The write connection has temporary triggers, which refuse another tenant's row. It also runs filtered copies of the file's triggers in
 //     place of the originals (triggers.go).
 //   - The new SQL calls functions that know the tenant of the running statement (functions.go, handle.go).

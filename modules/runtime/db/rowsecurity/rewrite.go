@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqltree"
@@ -13,10 +12,9 @@ import (
 // rewriter gives one statement the filters of a tenant. It passes over what it does not know, and leaves syntax errors to SQLite.
 type rewriter struct {
 	schema *Schema
-	// statement is all of it.
-	statement sqltree.Nodes
 	// views has the views whose definitions enclose the statement.
-	views []string
+	views  []string
+	rowids rowidUse
 	usage
 }
 
@@ -42,9 +40,10 @@ func (u *usage) refuse(format string, args ...any) {
 
 // rewrite edits a statement, or a part of one without a target.
 func (s *Schema) rewrite(statement sqltree.Nodes, views ...string) usage {
-	r := rewriter{schema: s, statement: statement, views: views}
+	r := rewriter{schema: s, views: views}
+	r.rowids.find(statement)
 	r.filterReads(statement, nil, false)
-	r.filterTarget()
+	r.filterTarget(statement)
 	return r.usage
 }
 
@@ -57,7 +56,8 @@ func (r *rewriter) filterReads(ns sqltree.Nodes, ctes []string, isFrom bool) {
 	outerCTEs := ctes
 	for i, n := range ns {
 		previous := ns.At(i - 1)
-		beginsTable := isFrom && (i == 0 || previous.Is("FROM", "JOIN", ",")) && !ns.At(i-2).Is("DISTINCT")
+		beginsTable := isFrom && (i == 0 || previous.Is("FROM", "JOIN", ",") && !ns.At(i-2).Is("DISTINCT"))
+		beginsUpsert := previous.Is("ON") && n.Is("CONFLICT") && ns.At(i+1).Is("(", "DO")
 		switch {
 		case n.Is("(", "CASE"):
 			r.filterReads(n.Inner, ctes, beginsTable && !n.Inner.IsQuery())
@@ -70,7 +70,7 @@ func (r *rewriter) filterReads(ns sqltree.Nodes, ctes []string, isFrom bool) {
 			if i == 0 {
 				outerCTEs = ctes
 			}
-		case n.Is("RETURNING"), n.Is("CONFLICT") && previous.Is("ON"): // the WITH of an INSERT's query ends here
+		case n.Is("RETURNING"), beginsUpsert: // the WITH of an INSERT's query ends here
 			ctes = outerCTEs
 			isFrom = false
 		case n.Is(endsOfFrom...):
@@ -79,67 +79,13 @@ func (r *rewriter) filterReads(ns sqltree.Nodes, ctes []string, isFrom bool) {
 	}
 }
 
-// namesOfCTEs reads what follows WITH.
-func namesOfCTEs(ns sqltree.Nodes) (names []string) {
+// namesOfCTEs reads what follows WITH. It returns none if that word is only a name.
+func namesOfCTEs(ns sqltree.Nodes) []string {
 	ns, _ = ns.Skip("RECURSIVE").Cut("SELECT", "VALUES", "INSERT", "UPDATE", "DELETE")
+	if !ns.From(1).Skip("(").At(0).Is("AS") {
+		return nil
+	}
 	return ns.Names()
-}
-
-// reference is a place where a statement names a table or view.
-type reference struct {
-	// nodes are those of the name, which is in lower case. qualifier is empty unless it names a database.
-	nodes           sqltree.Nodes
-	qualifier, name string
-	// alias is the node that gives another name, or nil. rest is all that follows.
-	alias *sqltree.Node
-	rest  sqltree.Nodes
-}
-
-// neverAliases are the keywords that may follow a table.
-var neverAliases = []string{
-	"NATURAL", "LEFT", "RIGHT", "FULL", "INNER", "CROSS", "OUTER", "JOIN", "ON", "USING", "INDEXED", "NOT", "WHERE", "GROUP", "HAVING", "WINDOW",
-	"ORDER", "LIMIT", "UNION", "EXCEPT", "INTERSECT", "RETURNING", "SET", "VALUES", "SELECT", "WITH", "DEFAULT",
-}
-
-// parseReference reads the table at the start of ns.
-func parseReference(ns sqltree.Nodes) reference {
-	length := 1
-	if ns.At(1).Is(".") && len(ns) > 2 {
-		length = 3
-	}
-	ref := reference{nodes: ns[:length], rest: ns[length:].Skip("AS")}
-	ref.qualifier, ref.name = ns[length-1].Name()
-	if length > 1 {
-		ref.qualifier = ns.NameAt(0)
-	}
-	if next := ref.rest.At(0); ns.At(length).Is("AS") && len(ref.rest) > 0 || (next.IsName() || next.IsString()) && !next.Is(neverAliases...) {
-		ref.alias = next
-		ref.rest = ref.rest[1:]
-	}
-	return ref
-}
-
-// rowName returns the name by which the statement refers to the table's columns.
-func (ref reference) rowName() string {
-	if ref.alias == nil {
-		return ref.name
-	}
-	_, alias := ref.alias.Name()
-	return alias
-}
-
-// cutIndexHint removes an INDEXED BY or NOT INDEXED from the statement, and returns it.
-func (ref reference) cutIndexHint() string {
-	var hint sqltree.Nodes
-	switch {
-	case ref.rest.At(0).Is("INDEXED") && len(ref.rest) > 2:
-		hint = ref.rest[:3]
-	case ref.rest.At(1).Is("INDEXED") && ref.rest[0].Is("NOT"):
-		hint = ref.rest[:2]
-	}
-	text := hint.String()
-	hint.Replace("")
-	return text
 }
 
 // filterTable replaces the table or view at the start of ns. One that follows IN takes no alias.
@@ -182,41 +128,12 @@ func (r *rewriter) queryOfTable(ref reference) string {
 	if t == nil {
 		return ""
 	}
-	name := sqlconn.QuoteName(t.name)
-	return fmt.Sprintf("SELECT *%s FROM main.%s%s WHERE %s", r.rowidColumns(t, ref), name, ref.cutIndexHint(), t.filter(name))
-}
-
-// rowidColumns returns the further results that a query of t needs, because a subquery has no rowid. Without them, the name might silently
-// mean the rowid of an outer table.
-func (r *rewriter) rowidColumns(t *table, ref reference) (results string) {
-	for _, rowid := range []string{"rowid", "_rowid_", "oid"} {
-		if t.hasRowid && !slices.Contains(t.columns, rowid) && namesColumn(r.statement, ref.rowName(), rowid) {
-			results += ", " + rowid + " AS " + rowid
-		}
-	}
-	if results != "" && usesAllColumns(r.statement) {
+	rowids := r.rowids.columnsFor(t, ref.rowName())
+	if rowids != "" && r.rowids.usesAllColumns {
 		r.refuse("SQLite cannot enforce the policy of the table %s in a statement that has both its rowid and *: name the columns", t.name)
 	}
-	return results
-}
-
-// namesColumn reports whether ns has a name that may mean a column of the table.
-func namesColumn(ns sqltree.Nodes, table, column string) bool {
-	return slices.ContainsFunc(ns, func(n *sqltree.Node) bool {
-		qualifier, name := n.Name()
-		return name == column && !n.IsString() && (qualifier == "" || qualifier == table) || namesColumn(n.Inner, table, column)
-	})
-}
-
-// usesAllColumns reports whether a further column of a table would change the result of ns.
-func usesAllColumns(ns sqltree.Nodes) bool {
-	for i, n := range ns {
-		isStar := n.Is("*") && ns.At(i-1).Is("SELECT", "DISTINCT", "ALL", ",", ".") || strings.HasSuffix(n.Text, ".*")
-		if isStar || n.Is("NATURAL") || usesAllColumns(n.Inner) {
-			return true
-		}
-	}
-	return false
+	database, name := sqlconn.QuoteName(cmp.Or(ref.qualifier, "main")), sqlconn.QuoteName(t.name)
+	return fmt.Sprintf("SELECT *%s FROM %s.%s%s WHERE %s", rowids, database, name, ref.cutIndexHint(), t.filter(name))
 }
 
 // queryOfView returns the filtered query of a view, or "" if it reads no protected table.

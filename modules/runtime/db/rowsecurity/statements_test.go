@@ -56,6 +56,7 @@ func TestSQLiteSyntax(t *testing.T) {
 		`SELECT count(*) FROM ((notes), json_each('[1, 2]'), (bodies b))`,
 		`SELECT count(*) FROM plans p LEFT JOIN members ON p.name IS NOT DISTINCT FROM members.tenant, notes`,
 		`SELECT count(*) OVER w FROM notes WINDOW w AS (), v AS ()`,
+		`SELECT with, notes FROM (SELECT 1 AS with, 2 AS notes, 1 AS conflict) JOIN members ON conflict = 1, notes`,
 		`SELECT rowid, n._rowid_, body FROM notes n`,
 		`WITH notes AS (SELECT 1) SELECT * FROM notes, main.notes m, bodies`,
 		`WITH own AS (SELECT 1) SELECT * FROM bodies`,

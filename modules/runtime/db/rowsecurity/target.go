@@ -9,8 +9,8 @@ import (
 )
 
 // filterTarget keeps an INSERT, UPDATE or DELETE to the existing rows of the tenant. Triggers check the new ones.
-func (r *rewriter) filterTarget() {
-	verb, replaces, rest := cutVerb(r.statement)
+func (r *rewriter) filterTarget(statement sqltree.Nodes) {
+	verb, replaces, rest := cutVerb(statement)
 	if len(rest) == 0 {
 		return
 	}
@@ -89,7 +89,7 @@ func refuseUnless(condition, table string) string {
 func (r *rewriter) checkReplace(target string, t *table) {
 	isOnTarget := func(tr trigger) bool { return tr.table == target }
 	switch {
-	case t != nil && (t.hasCommonKey || namesColumn(r.statement, target, "rowid")):
+	case t != nil && (t.hasCommonKey || r.rowids.columnsFor(t, target) != ""):
 		r.refuse("REPLACE could delete another tenant's row of the table %s, because one of its keys lacks the tenant: "+
 			"use ON CONFLICT … DO UPDATE", target)
 	case r.schema.triggersUseProtected && slices.ContainsFunc(r.schema.triggers, isOnTarget):

@@ -15,12 +15,15 @@ import (
 	"holon/modules/runtime/db/tenanttables"
 )
 
-// IsSharedTable reports whether a table needs no policy, because the module declares it as shared, or because it is holon's.
+// IsSharedTable reports whether a table of the module's own schema needs no policy, because it is declared as shared, or is holon's.
 func (s *Set) IsSharedTable(name string) bool {
-	isName := func(declared string) bool { return strings.EqualFold(declared, name) }
 	isReserved := owntables.HasPrefix(name) || slices.Contains(s.reservedTableNames(), name)
-	isHolons := isReserved && !slices.Contains(s.ownTables(), name)
-	return isHolons || slices.ContainsFunc(s.SharedTables, isName)
+	return s.DeclaresShared(name) || isReserved && !slices.Contains(s.ownTables(), name)
+}
+
+// DeclaresShared reports whether modules.SharedTables names a table.
+func (s *Set) DeclaresShared(name string) bool {
+	return slices.ContainsFunc(s.SharedTables, func(declared string) bool { return strings.EqualFold(declared, name) })
 }
 
 // TenantDeclarations returns what the module's migrations for SQLite say about its tables.
