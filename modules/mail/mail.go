@@ -38,8 +38,8 @@ type Message struct {
 	// Text and HTML are two forms of the same content. Either may be empty. Build HTML with html/template, which escapes users' text.
 	Text, HTML  string
 	Attachments []Attachment
-	// ID is optional, and identifies the message across attempts, as "invoice-17" does. Messages with the same ID, recipients and subject
-	// get the same Message-ID header, by which some mailboxes hide a repeat. The recipients cannot read the ID.
+	// ID is optional, and identifies the message across attempts, as "invoice-17" does. Messages with the same ID, tenant, recipients and
+	// subject get the same Message-ID header, by which some mailboxes hide a repeat. The recipients cannot read the ID.
 	ID string
 }
 

@@ -21,7 +21,10 @@ type optionalMailbox struct {
 func newMailClient(p Placement, n Node, test optionalMailbox) *mailer.Client {
 	settings := cmp.Or(p.SMTP, mailer.DefaultSettings())
 	inDevelopment := p.InDevelopment || test.Mailbox != nil
-	return &mailer.Client{Settings: settings, Roots: n.Roots, DataDir: n.DataDir, InDevelopment: inDevelopment, Mailbox: test.Mailbox}
+	return &mailer.Client{
+		Settings: settings, Roots: n.Roots, DataDir: n.DataDir, InDevelopment: inDevelopment, Mailbox: test.Mailbox,
+		Tenant: ProgramTenants(p.All).Name(),
+	}
 }
 
 // newMailSender returns the sender of one module, or of its routes. Its warning waits for the module's start, so that commands which only

@@ -9,6 +9,7 @@ import (
 
 	"holon/modules/mail"
 	"holon/transport/runtime/calls/callctx"
+	"holon/transport/runtime/tenancy"
 )
 
 // folderSender is the sender of mails if the settings name none. A server always has a sender, so it appears only in files.
@@ -25,6 +26,8 @@ type Client struct {
 	InDevelopment bool
 	// Mailbox is nil except in tests. It records the mails that are written into the folder.
 	Mailbox *Mailbox
+	// Tenant is the program's tenant. It also applies to the mails that a shared module sends for a tenant.
+	Tenant tenancy.Name
 
 	label string
 	log   *slog.Logger
@@ -56,6 +59,7 @@ func (c Client) Send(ctx context.Context, m mail.Message) error {
 	if err != nil {
 		return err
 	}
+	d.tenantID = c.Tenant.Of(ctx).ID
 	switch {
 	case c.HasServer():
 		return smtpServer{Settings: c.Settings, roots: c.Roots}.send(ctx, d)

@@ -23,6 +23,8 @@ type draft struct {
 	mail.Message
 	from                 *netmail.Address
 	to, cc, bcc, replyTo []*netmail.Address
+	// tenantID is empty unless the mail is sent for one tenant.
+	tenantID string
 }
 
 // newDraft checks a message. It refuses an invalid address, because a guess could send the mail to a stranger. It mends all other text, so
@@ -104,7 +106,11 @@ func (d draft) messageID() string {
 		return rand.Text() + domain
 	}
 	// Mailboxes drop a mail with a known ID. So two different mails must not share one, even if their modules have chosen the same.
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", d.ID, d.recipients(), d.Subject))
+	identity := fmt.Appendf(nil, "%q %q %q", d.ID, d.recipients(), d.Subject)
+	if d.tenantID != "" {
+		identity = fmt.Appendf(identity, " %q", d.tenantID)
+	}
+	sum := sha256.Sum256(identity)
 	return fmt.Sprintf("%x%s", sum[:16], domain)
 }
 
