@@ -2,7 +2,7 @@
 //
 //   - [Bind] adds a [Route] that calls a method. [Access], [SignedIn] and [Public] say whether a client must sign in.
 //   - [Add] adds a route with a handwritten handler, which [Reply] and [JSON] keep short.
-//   - [AddStream] and [Stream] add a route that streams its response.
+//   - [AddStream] and [Stream] add a route that streams its response. [IsRecheck] tells a middleware that the stream is already open.
 //   - [ClientOf], [TokenOf] and [OnceOf] return the client's address, bearer token and idempotency key.
 //   - [OpenStream] and [WriteProblem] begin a stream and send an error in an http.Handler.
 //   - [Cookie], [Tokens], [SetTokens], [ClearTokens] and [RefreshTokenOf] keep access and refresh tokens in cookies.

@@ -131,7 +131,7 @@ func (mw moduleMiddleware) wrapHTTPRoutes(s httpapi.Surface) (_ httpapi.Surface,
 
 func (mw moduleMiddleware) wrapHandler(h http.Handler) (http.Handler, error) {
 	all, err := joinMiddleware(mw.Name, mw.Owner.ProgramMiddleware.Routes, concat(mw.Routes, markRequests(mw.tenant())))
-	return adapter.Wrap(h, all...), err
+	return adapter.Wrap(h, mw.tenant(), all...), err
 }
 
 // joinMiddleware returns the program's middleware followed by the module's own. It fails if an entry is nil.

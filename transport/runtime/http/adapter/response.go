@@ -21,6 +21,7 @@ import (
 // another request's response.
 type responseWriter struct {
 	deadlines
+	tenantRecheck
 
 	inner    http.ResponseWriter
 	original *original
@@ -57,7 +58,7 @@ func (w *responseWriter) Header() http.Header {
 func (w *responseWriter) WriteHeader(code int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.isCancelledCall() {
+	if !w.isAborted() {
 		w.writeHeaderLocked(code)
 	}
 }
@@ -78,6 +79,7 @@ func (w *responseWriter) writeHeaderLocked(code int) {
 	w.removeForbiddenHeaders(code)
 	if code >= 200 || code == http.StatusSwitchingProtocols {
 		w.status = code
+		w.hasBegun.Store(true)
 		w.addCallReportHeader()
 	}
 	w.inner.WriteHeader(code)
@@ -112,7 +114,7 @@ func (w *responseWriter) removeForbiddenHeaders(code int) {
 func (w *responseWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.finished || w.isCancelledCall() {
+	if w.finished || w.isAborted() {
 		return 0, http.ErrHandlerTimeout
 	}
 	if w.status == 0 {
@@ -125,7 +127,7 @@ func (w *responseWriter) Write(p []byte) (int, error) {
 func (w *responseWriter) FlushError() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.finished || w.isCancelledCall() {
+	if w.finished || w.isAborted() {
 		return http.ErrHandlerTimeout
 	}
 	if w.status == 0 {
@@ -145,12 +147,14 @@ func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	mayHijack := w.upgradeProtocol != "" || w.original.AsSent
-	if !mayHijack || w.finished {
+	if !mayHijack || w.finished || w.isAborted() {
 		return nil, nil, http.ErrNotSupported
 	}
 	c, rw, err := http.NewResponseController(w.inner).Hijack()
 	if err == nil {
+		c = w.watchClose(c)
 		w.status, w.hijackedConn = http.StatusSwitchingProtocols, c
+		w.hasBegun.Store(true)
 		w.measurement.End()
 	}
 	return c, rw, err
@@ -189,10 +193,10 @@ func (w *responseWriter) sendInterim(name, value string) bool {
 	return true
 }
 
-// isCancelledCall reports whether the request is a call of a gRPC service, and has been cancelled. The response is then aborted, and the
-// gateway sends the status. The handler's own status could be OK, which would make a stream appear complete.
-func (w *responseWriter) isCancelledCall() bool {
-	return w.original.IsCall && w.request.Context().Err() != nil
+// isAborted reports whether the handler may write no more, and the response must not appear complete. That is so if the request has lost
+// its tenant, or is a cancelled call of a gRPC service. The gateway then sends a call's status, because the handler's own could be OK.
+func (w *responseWriter) isAborted() bool {
+	return w.hasLostTenant.Load() || (w.original.IsCall && w.request.Context().Err() != nil)
 }
 
 // sentStatus returns the response's status, or 0 if the response has not begun.

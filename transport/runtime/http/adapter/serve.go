@@ -20,7 +20,9 @@ import (
 	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/http/httpchain"
+	"holon/transport/runtime/http/recheck"
 	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/tracedetail"
 	"holon/transport/status"
 )
@@ -46,6 +48,8 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 	sent := originalOf(r)
 	w := &responseWriter{inner: rw, original: sent, upgradeProtocol: r.Header.Get("Upgrade")}
 	w.deadlines = deadlines{writer: w, received: r}
+	w.isStreaming = r.Header.Get(headerStreaming) != ""
+	w.lifetime = h.lifetime
 	w.gatewayConn, _ = r.Context().Value(connContextKey{}).(*gatewayConn)
 	parent := h.lifetime
 	if sent.AsSent && !a.strict {
@@ -53,6 +57,7 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 	}
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
+	w.cancelRequest = cancel
 	if parent != h.lifetime {
 		defer context.AfterFunc(h.lifetime, func() { cancel(nil) })()
 	}
@@ -61,7 +66,7 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		defer context.AfterFunc(ctx, func() { _ = body.Close() })() // a handler that waits for a message may not watch its context
 	}
 	defer context.AfterFunc(r.Context(), func() { cancel(context.Cause(r.Context())) })()
-	if r.Header.Get(headerStreaming) != "" {
+	if w.isStreaming {
 		defer context.AfterFunc(h.streamLifetime, func() { cancel(context.Cause(h.streamLifetime)) })()
 		defer context.AfterFunc(ctx, w.closeHijackedConn)()
 	}
@@ -77,7 +82,7 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		if panicValue != nil {
 			panicValue = a.handlePanic(ctx, h, w, r, panicValue)
 		}
-		if w.isCancelledCall() {
+		if w.isAborted() {
 			panicValue = http.ErrAbortHandler
 		}
 		w.rejectFurtherWrites()
@@ -205,16 +210,20 @@ func endSpan(span trace.Span, code int, aborted bool) {
 }
 
 // Wrap wraps a module's handler in middleware, the first of which is the outermost. Health checks bypass the middleware, so that a
-// rate limiter or a check of credentials cannot make the module appear unhealthy.
-func Wrap(h http.Handler, middleware ...func(http.Handler) http.Handler) http.Handler {
+// rate limiter or a check of credentials cannot make the module appear unhealthy. In a module with tenants, a stream ends when the
+// middleware no longer gives it its tenant.
+func Wrap(h http.Handler, tenant tenancy.Name, middleware ...func(http.Handler) http.Handler) http.Handler {
 	if len(middleware) == 0 || h == nil {
 		return h
 	}
-	wrapped := httpchain.Wrap(withTenantReport(withPatternHeader(h)), middleware)
+	wrapped := recheck.Wrap(withTenantReport(withTenantRecheck(withPatternHeader(h))), middleware)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if isHealthCheck(w) {
 			h.ServeHTTP(w, r)
 			return
+		}
+		if tenant != "" {
+			r = wrapped.Keep(r)
 		}
 		wrapped.ServeHTTP(w, r)
 	})

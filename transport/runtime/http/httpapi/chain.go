@@ -14,6 +14,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/calltree"
 	"holon/transport/runtime/http/binding"
+	"holon/transport/runtime/http/recheck"
 	"holon/transport/runtime/http/routestats"
 	"holon/transport/status"
 )
@@ -37,7 +38,7 @@ type routeChain struct {
 	routeStats *routestats.Route
 	input      *binding.Input
 	takesBody  bool
-	middleware http.Handler
+	middleware *recheck.Chain
 }
 
 // steps returns the middleware that runs before the route's handler, outermost first. The main steps are authentication with rate
@@ -65,7 +66,7 @@ func (ch *routeChain) steps() huma.Middlewares {
 		chain = append(chain, ch.addTokenToContext)
 	}
 	if ch.middleware != nil {
-		chain = append(chain, asHumaMiddleware(ch.middleware, r))
+		chain = append(chain, asHumaMiddleware(ch.middleware, r, ch.conventions.errors.log))
 	}
 	if ch.takesBody {
 		chain = append(chain, ch.readBody)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"regexp"
 	"sync/atomic"
@@ -11,6 +12,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"holon/transport/runtime/http/httpchain"
+	"holon/transport/runtime/http/recheck"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
 )
@@ -35,7 +38,7 @@ type middlewareContinuationKey struct{}
 var wildcardPattern = regexp.MustCompile(`\{(\w+)`)
 
 // asHumaMiddleware adapts a module's own net/http middleware (Surface.Middleware) so that it can run as huma middleware of a route.
-func asHumaMiddleware(middleware http.Handler, route Route) func(huma.Context, func(huma.Context)) {
+func asHumaMiddleware(middleware *recheck.Chain, route Route, log *slog.Logger) func(huma.Context, func(huma.Context)) {
 	var wildcards []string
 	for _, found := range wildcardPattern.FindAllStringSubmatch(route.Path, -1) {
 		wildcards = append(wildcards, found[1])
@@ -48,7 +51,11 @@ func asHumaMiddleware(middleware http.Handler, route Route) func(huma.Context, f
 				SetTenant(w, *tenant)
 			}
 		}()
-		middleware.ServeHTTP(w, r.WithContext(context.WithValue(c.Context(), middlewareContinuationKey{}, s)))
+		r = r.WithContext(context.WithValue(c.Context(), middlewareContinuationKey{}, s))
+		if route.StreamType != "" {
+			r = middleware.Keep(r.WithContext(httpchain.WithLogger(r.Context(), log)))
+		}
+		middleware.ServeHTTP(w, r)
 		if result := s.state.Load(); result != nil {
 			state := requestStateOf(w)
 			state.subject, state.reason, state.denialCode = cmp.Or(result.subject, state.subject), cmp.Or(result.reason, state.reason), cmp.Or(result.denialCode, state.denialCode)

@@ -17,9 +17,9 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
-	"holon/transport/runtime/http/httpchain"
 	"holon/transport/runtime/http/jsonbody"
 	"holon/transport/runtime/http/openapi"
+	"holon/transport/runtime/http/recheck"
 	"holon/transport/status"
 )
 
@@ -52,7 +52,7 @@ type RouteTable struct {
 
 	// module is the module whose routes are being added. middleware is that module's Surface.Middleware, or nil.
 	module     string
-	middleware http.Handler
+	middleware *recheck.Chain
 	// optionalRoutes are the routes that give way in a conflict (Route.Yields). They are added after all other routes.
 	optionalRoutes []optionalRoute
 }
@@ -110,7 +110,7 @@ func (t *RouteTable) PublicURL(r *http.Request) string {
 type optionalRoute struct {
 	route      Route
 	module     string
-	middleware http.Handler
+	middleware *recheck.Chain
 	mount      func()
 }
 
@@ -126,7 +126,7 @@ func (t *RouteTable) addModuleRoutes(surfaces []Surface, prefixes []string) (err
 	for _, s := range sorted {
 		t.module, t.middleware = s.Module, nil
 		if len(s.Middleware) > 0 {
-			t.middleware = httpchain.Wrap(http.HandlerFunc(t.conventions.resumeAfterModuleMiddleware), s.Middleware)
+			t.middleware = recheck.Wrap(http.HandlerFunc(t.conventions.resumeAfterModuleMiddleware), s.Middleware)
 		}
 		if s.Routes != nil {
 			s.Routes(t)

@@ -12,10 +12,12 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/runtime/http/httpserver"
+	"holon/transport/runtime/http/recheck"
 	"holon/transport/status"
 )
 
-// AddStream adds a route with a StreamType. fn returns the handler that writes the stream, whose request ends with the caller's access.
+// AddStream adds a route with a StreamType. fn returns the handler that writes the stream, whose request ends when the caller loses
+// its access or its tenant.
 func AddStream[In any](t *RouteTable, r Route, fn func(context.Context, *In) (http.HandlerFunc, error)) {
 	timeout := cmp.Or(r.Timeout, t.limits.RequestTimeout)
 	Add(t, r, func(ctx context.Context, in *In) (*huma.StreamResponse, error) {
@@ -33,6 +35,9 @@ func AddStream[In any](t *RouteTable, r Route, fn func(context.Context, *In) (ht
 			defer end()
 			if principal.Subject != "" {
 				defer RecheckAccess(req.Context(), t.chains.newAccessCheck(principal, req.Header.Values("Authorization")), func(error) { end() })()
+			}
+			if kept := recheck.Of(req.Context()); kept.HasTenant() {
+				defer RecheckAccess(kept.Context(), kept.Check, func(error) { end() })()
 			}
 			if req.Method == http.MethodHead {
 				end() // a HEAD response has only headers
