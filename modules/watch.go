@@ -34,7 +34,8 @@ func Watch[E any](topic contract.Topic[E], watch any) Option {
 }
 
 // Missed calls a function when this instance has missed events of the topics of [Watch]. The function takes a context.Context, and any
-// parameters of a constructor. docs/reference/delivery.md lists the cases.
+// parameters of a constructor. If the context has a tenant, only that tenant's events were missed.
+// docs/reference/delivery.md lists the cases.
 func Missed(missed any) Option {
 	constructor, ok := wiring.Inject(missed, []reflect.Type{reflect.TypeFor[context.Context]()}, nil, func(call wiring.Call) []delivery.Watcher {
 		return []delivery.Watcher{delivery.Missed(func(ctx context.Context) { call(reflect.ValueOf(ctx)) })}

@@ -8,18 +8,20 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"sync"
+	"log/slog"
 	"time"
 
-	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/http/httpchain"
+	"holon/transport/runtime/http/recheck"
 	"holon/transport/runtime/tenancy"
-	"holon/transport/runtime/wake"
+	"holon/transport/status"
 )
 
 // Feed broadcasts events to any number of clients of one instance, such as open streams. A slow client does not delay the others, and
 // is disconnected when it is more than 1,024 events behind. All clients get the same value, so they must not modify it. The zero Feed
 // is ready for use. With modules.Tenant, a client gets only the events of its own tenant, and those of a shared module that have none.
+// It is not disconnected for the events of other tenants.
 //
 // The part modules.Feed provides a feed; docs/http.md has a typed route that uses it. A plain handler needs modules.HTTP.Streams, and
 // serves each client like this:
@@ -27,86 +29,38 @@ import (
 //	me := r.Header.Get("X-Holon-Subject")
 //	feed.Serve(web.OpenStream(w, r, "text/event-stream"), func(o order.Order) (any, bool) { return o, o.UserID == me })
 type Feed[E any] struct {
-	mu sync.Mutex
-	// recent is a ring buffer of the latest events. Events are numbered, and event n is at index n % maxFeedLag. sent is the number of
-	// the next event.
-	recent []feedEntry[E]
-	sent   int
-	// generation counts the calls of Disconnect. A client that connected at an earlier count is disconnected.
-	generation int
-	changed    wake.Signal
+	clients feedClients[E]
 }
 
-// feedEntry is an event of a Feed, with its origin.
-type feedEntry[E any] struct {
-	event  E
-	origin feedParty
-}
-
-// feedParty is the sender of an event, or a client. tenantName is empty unless its context is marked; see [tenancy.Name.Mark].
-type feedParty struct {
-	values     string
-	tenantName tenancy.Name
-	isShared   bool
-}
-
-func feedPartyOf(ctx context.Context) feedParty {
-	return feedParty{callctx.EncodedValuesOf(ctx), tenancy.NameOf(ctx), tenancy.IsShared(ctx)}
-}
-
-// maySee reports whether a client gets an event. It is enough that one of the two knows which value is the tenant.
-func (client feedParty) maySee(origin feedParty) bool {
-	name := cmp.Or(client.tenantName, origin.tenantName)
-	if name == "" {
-		return true
-	}
-	owner, reader := name.In(origin.values), name.In(client.values)
-	if owner.ID == "" {
-		return reader.IsAll || origin.isShared
-	}
-	return reader.IsAll || reader.ID == owner.ID
-}
-
-const (
-	// maxFeedLag is how many events a client of a Feed may fall behind before it is disconnected.
-	maxFeedLag = 1024
-	// keepAliveInterval is the longest time without a write to a stream. It is shorter than the timeouts of proxies and of web.Stream.
-	keepAliveInterval = 5 * time.Second
-)
+// keepAliveInterval is the longest time without a write to a stream. It is shorter than the timeouts of proxies and of web.Stream.
+const keepAliveInterval = 5 * time.Second
 
 // ErrMissed means that a client of a Feed was disconnected because it has missed events.
 var ErrMissed = errors.New("the client has missed events")
 
+var errAllTenants = status.New(status.Internal, tenancy.MissingReason,
+	"a feed's client needs one tenant, but its context is from ContextValue.All, which is only for statements: name a tenant with ContextValue.With")
+
 // Send passes an event to the connected clients. It never waits for them.
-func (f *Feed[E]) Send(ctx context.Context, e E) {
-	entry := feedEntry[E]{e, feedPartyOf(ctx)}
-	f.mu.Lock()
-	if len(f.recent) < maxFeedLag {
-		f.recent = append(f.recent, entry)
-	} else {
-		f.recent[f.sent%maxFeedLag] = entry
-	}
-	f.sent++
-	f.mu.Unlock()
-	f.changed.Send()
-}
+func (f *Feed[E]) Send(ctx context.Context, e E) { f.clients.send(ctx, e) }
 
-// Disconnect ends the streams of all clients, so that they connect again and load the current state.
-func (f *Feed[E]) Disconnect(context.Context) {
-	f.mu.Lock()
-	f.generation++
-	f.mu.Unlock()
-	f.changed.Send()
-}
+// Disconnect ends the streams of the clients, so that they connect again and load the current state. If ctx has a tenant, it ends only
+// that tenant's streams.
+func (f *Feed[E]) Disconnect(ctx context.Context) { f.clients.removeAll(ctx) }
 
-// Follow returns the events that are sent from this call on, for a WebSocket or a long poll. The sequence ends when ctx does, or
-// when the client has missed events.
+// Follow returns the events that are sent from this call on, for a WebSocket or a long poll. The sequence is for one loop, and ends
+// when ctx does, or when the client has missed events. If ctx is for all tenants, Follow logs an error, and the sequence is empty.
 func (f *Feed[E]) Follow(ctx context.Context) iter.Seq[E] {
-	pos := f.currentPosition(feedPartyOf(ctx))
+	sub, err := f.subscribe(ctx)
+	if err != nil {
+		return func(func(E) bool) {}
+	}
+	stop := context.AfterFunc(ctx, sub.close) // the caller may never range over the sequence
 	return func(yield func(E) bool) {
+		defer stop()
+		defer sub.close()
 		for ctx.Err() == nil {
-			changed := f.changed.Next()
-			batch, err := f.readFrom(&pos)
+			batch, changed, err := sub.read()
 			if err != nil {
 				return
 			}
@@ -118,6 +72,7 @@ func (f *Feed[E]) Follow(ctx context.Context) iter.Seq[E] {
 			select {
 			case <-changed:
 			case <-ctx.Done():
+			case <-sub.expiry():
 			}
 		}
 	}
@@ -132,19 +87,22 @@ type Stream interface {
 // Serve streams the feed's new events to one client as server-sent events. s is usually a *web.Stream. For each event, view returns
 // the value to send as JSON, or false if this client may not see the event.
 //
-// Serve returns nil when the client has gone or the node stops, and [ErrMissed] when the client has missed events. Any other error
-// comes from the JSON encoding.
+// Serve returns nil when the client has gone or the node stops, and [ErrMissed] when the client has missed events. It also fails if
+// the request is for all tenants, or a value cannot be encoded.
 func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
-	var client feedParty
+	ctx := context.Background()
 	if s, ok := s.(interface{ Context() context.Context }); ok {
-		client = feedPartyOf(s.Context())
+		ctx = s.Context()
 	}
-	pos := f.currentPosition(client)
+	sub, err := f.subscribe(ctx)
+	if err != nil {
+		return err
+	}
+	defer sub.close()
 	var out bytes.Buffer
 	var written time.Time
 	for {
-		changed := f.changed.Next()
-		batch, err := f.readFrom(&pos)
+		batch, changed, err := sub.read()
 		if err != nil {
 			return err
 		}
@@ -166,37 +124,57 @@ func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
 			}
 			written = time.Now()
 		}
-		if err := s.Wait(changed, keepAliveInterval-time.Since(written)); err != nil {
+		if err := s.Wait(changed, sub.limitWait(keepAliveInterval-time.Since(written))); err != nil {
 			return nil //nolint:nilerr // so is a node that stops
 		}
 	}
 }
 
-// feedPosition is a client's read position in a Feed. next is the number of the next event to read. generation is how often
-// Feed.Disconnect had been called when the client connected.
-type feedPosition struct {
-	next, generation int
-	client           feedParty
+// feedSubscription is a client's connection to a Feed.
+type feedSubscription[E any] struct {
+	clients *feedClients[E]
+	client  *feedClient[E]
+	// deadline is set if nothing checks that the client keeps its tenant. The client must then connect again, which repeats the check.
+	deadline time.Time
 }
 
-func (f *Feed[E]) currentPosition(client feedParty) feedPosition {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return feedPosition{f.sent, f.generation, client}
+// subscribe connects a client. It also logs its error, because Follow cannot return it, and the callers of Serve have begun to respond.
+func (f *Feed[E]) subscribe(ctx context.Context) (*feedSubscription[E], error) {
+	client, tenant := f.clients.add(ctx)
+	sub := &feedSubscription[E]{clients: &f.clients, client: client}
+	if tenant.IsAll {
+		sub.close()
+		cmp.Or(httpchain.LoggerOf(ctx), slog.Default()).ErrorContext(ctx, "a feed has refused a client", "err", errAllTenants)
+		return nil, errAllTenants
+	}
+	if tenant.ID != "" && !recheck.Covers(ctx, tenant.ID) {
+		sub.deadline = time.Now().Add(recheck.MaxStreamTime)
+	}
+	return sub, nil
 }
 
-// readFrom returns the client's events from a position on, and advances the position. It returns ErrMissed if the client must be disconnected.
-func (f *Feed[E]) readFrom(pos *feedPosition) ([]E, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if pos.generation != f.generation || f.sent-pos.next > maxFeedLag {
-		return nil, ErrMissed
+func (s *feedSubscription[E]) close() { s.clients.remove(s.client) }
+
+// read is like feedClients.read, and also fails from the deadline on.
+func (s *feedSubscription[E]) read() ([]E, <-chan struct{}, error) {
+	if !s.deadline.IsZero() && time.Until(s.deadline) <= 0 {
+		return nil, nil, ErrMissed
 	}
-	batch := make([]E, 0, f.sent-pos.next)
-	for ; pos.next < f.sent; pos.next++ {
-		if entry := f.recent[pos.next%maxFeedLag]; pos.client.maySee(entry.origin) {
-			batch = append(batch, entry.event)
-		}
+	return s.clients.read(s.client)
+}
+
+// limitWait shortens a wait so that it ends at the deadline.
+func (s *feedSubscription[E]) limitWait(d time.Duration) time.Duration {
+	if s.deadline.IsZero() {
+		return d
 	}
-	return batch, nil
+	return min(d, time.Until(s.deadline))
+}
+
+// expiry returns a channel that receives at the deadline, or nil if there is none.
+func (s *feedSubscription[E]) expiry() <-chan time.Time {
+	if s.deadline.IsZero() {
+		return nil
+	}
+	return time.After(time.Until(s.deadline))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 
 	"holon/transport/events"
 	"holon/transport/runtime/calls/callctx"
+	"holon/transport/runtime/http/httpchain"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -91,7 +93,7 @@ func TestFeedKeepsTenantsApart(t *testing.T) {
 	const name tenancy.Name = "tenant"
 	with := callctx.WithEncodedValues
 	for _, markedSide := range []string{"sender", "client"} {
-		for clientValues, want := range map[string]string{"tenant=1": "1 0", "plan=1&tenant=2": "2 0", "tenant=%2A": "1 2 0 3 4", "": "0"} {
+		for clientValues, want := range map[string]string{"tenant=1": "1 0", "plan=1&tenant=2": "2 0", "": "0"} {
 			synctest.Test(t, func(t *testing.T) {
 				sender := t.Context()
 				client, stop := context.WithCancel(with(t.Context(), clientValues))
@@ -116,4 +118,59 @@ func TestFeedKeepsTenantsApart(t *testing.T) {
 			})
 		}
 	}
+}
+
+func ofTenant(ctx context.Context, id string) context.Context {
+	return tenancy.Name("tenant").Mark(callctx.WithEncodedValues(ctx, "tenant="+id))
+}
+
+func TestFeedRefusesAClientOfAllTenants(t *testing.T) {
+	t.Parallel()
+	var log bytes.Buffer
+	all := httpchain.WithLogger(ofTenant(t.Context(), "%2A"), slog.New(slog.NewTextHandler(&log, nil)))
+	var feed events.Feed[int]
+	followed := feed.Follow(all)
+	feed.Send(ofTenant(t.Context(), "1"), 1)
+	require.Empty(t, slices.Collect(followed))
+	require.Contains(t, log.String(), "name a tenant")
+	require.ErrorContains(t, feed.Serve(contextPipe{pipe{io.Discard, all}}, nil), "name a tenant")
+}
+
+// countingPipe counts how often its client has been woken.
+type countingPipe struct {
+	contextPipe
+
+	wakeups *int
+}
+
+func (p countingPipe) Wait(news <-chan struct{}, d time.Duration) error {
+	defer func() { *p.wakeups++ }()
+	return p.contextPipe.Wait(news, d)
+}
+
+func TestTenantDisturbsOnlyItsOwnClients(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var feed events.Feed[int]
+		busy := ofTenant(t.Context(), "1")
+		var wakeups int
+		served := make(chan error, 1)
+		go func() {
+			served <- feed.Serve(countingPipe{contextPipe{pipe{io.Discard, ofTenant(t.Context(), "2")}}, &wakeups}, nil)
+		}()
+		synctest.Wait()
+		overrun := feed.Follow(busy)
+		for i := range 6000 {
+			feed.Send(busy, i)
+		}
+		require.Empty(t, slices.Collect(overrun))
+		disconnected := feed.Follow(busy)
+		feed.Disconnect(busy)
+		require.Empty(t, slices.Collect(disconnected))
+		synctest.Wait()
+		require.Zero(t, wakeups)
+
+		feed.Disconnect(t.Context())
+		require.ErrorIs(t, <-served, events.ErrMissed)
+	})
 }

@@ -89,16 +89,13 @@ func TestFeedShowsEventsWithoutTenantOnlyFromSharedModules(t *testing.T) {
 	billing := modules.New(contract.Contract{Module: "billing", Major: 1, Topics: []contract.AnyTopic{paid}}, modules.Tenant(tenant),
 		modules.Inbound(paid), modules.Database(fstest.MapFS{}), modules.Feed(priced, paid), fx.Invoke(func(f *events.Feed[invoice]) { feed = f }))
 	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{prices, billing})
-	nextOfAll, stopAll := iter.Pull(feed.Follow(tenant.All(t.Context())))
-	defer stopAll()
 	nextOfA, stopA := iter.Pull(feed.Follow(as(t, "a")))
 	defer stopA()
 
 	n.Feed(t, paid, "1", invoice{Number: "payment"})
-	got, _ := nextOfAll()
-	require.Equal(t, "payment", got.Number)
+	n.AwaitEvents(t)
 	n.Feed(t, priced, "2", invoice{Number: "price"})
-	got, _ = nextOfA()
+	got, _ := nextOfA()
 	require.Equal(t, "price", got.Number)
 }
 

@@ -29,11 +29,14 @@ func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watche
 // Missed returns a Watcher that calls fn when this instance has missed events of the topics that it watches. fn is called in these cases,
 // of which the first three are reasons in the metric holon_watch_dropped_total:
 //
-//   - "full": 4,096 events or 16 MiB were waiting for the instance, so the oldest events were dropped.
+//   - "full": 4,096 events or 16 MiB were waiting for the instance, so the oldest events of the busiest tenant were dropped.
 //   - "unreachable": the publishing node could not reach the instance for 3 seconds, or lost the connection while sending. fn is called
 //     when the instance is reachable again.
 //   - "failed": a watcher panicked, or the event has a later schema than this release knows.
 //   - The cluster considered the instance's node dead. fn is called with the next event, if the node returns within an hour.
+//
+// In a module with tenants, fn is called for each tenant that has lost events, with that tenant in its context. If the context has no
+// tenant, any tenant may have lost events.
 //
 // An instance also misses events in the following cases, and fn is not called:
 //

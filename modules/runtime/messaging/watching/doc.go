@@ -11,10 +11,12 @@
 //
 // # Lost events
 //
-// Publishing never waits for a watcher. A full queue drops its oldest events, and the instance is notified through delivery.Missed. An
-// instanceSender sends one JSON batch at a time, over the connection that calls use, and retries only a batch that has certainly not
-// arrived. After a drop, the next batch reports the loss, even if that batch is empty. A stopping module has one second to send its queued
-// events.
+// Publishing never waits for a watcher. A full queue drops the oldest events of the tenant that has the most (backlog.go), and the instance
+// is notified through delivery.Missed, for each tenant that has lost events (loss.go).
+//
+// An instanceSender sends one JSON batch at a time, over the connection that calls use, and retries only a batch that has certainly
+// not arrived. After a drop, the next batch reports the loss, even if that batch is empty. A stopping module has one second to send its
+// queued events.
 //
 // # Why the committing node sends
 //

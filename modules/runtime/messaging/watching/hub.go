@@ -40,6 +40,22 @@ func (d Declaration) hasTopic(topic contract.TopicInfo) bool {
 	return slices.ContainsFunc(d.Topics, func(t contract.AnyTopic) bool { return t.Info() == topic })
 }
 
+// ownerOf returns the tenant whose watchers miss something if e is lost.
+func (d Declaration) ownerOf(e *model.Event) tenancy.Tenant {
+	if d.Tenant == "" {
+		return everyone
+	}
+	return d.ownerIn(model.EnvelopeOf(e).Values)
+}
+
+// ownerIn returns the one tenant in encoded context values, or else everyone.
+func (d Declaration) ownerIn(values string) tenancy.Tenant {
+	if t := d.Tenant.In(values); t.ID != "" {
+		return t
+	}
+	return everyone
+}
+
 // Params holds what a Hub needs to broadcast events to the instances of modules.
 type Params struct {
 	// Declarations lists, for each module of the program, the topics that all its instances receive. Modules that run on other nodes

@@ -44,7 +44,7 @@ func (l *instanceSender) run(ctx context.Context) {
 	defer l.cancel()
 	for closing := false; ; {
 		list, missed := l.queue.takeBatch(maxQueueEvents)
-		if len(list) > 0 || missed {
+		if len(list) > 0 || len(missed) > 0 {
 			if !l.deliver(ctx, list, missed) && !l.sleep(ctx, probeInterval) {
 				break
 			}
@@ -61,14 +61,13 @@ func (l *instanceSender) run(ctx context.Context) {
 			closing = true
 		}
 	}
-	if n, _ := l.queue.close(); n > 0 {
-		l.queue.recordDropped(n, dropUnreachable)
-	}
+	discarded, _ := l.queue.close()
+	l.queue.countDropped(discarded, dropUnreachable)
 }
 
 // deliver sends a batch of events to the other node, and drops the batch if that fails. It retries only if the batch has certainly not
 // arrived, so that no event is delivered twice.
-func (l *instanceSender) deliver(ctx context.Context, list []*model.Event, missed bool) (arrived bool) {
+func (l *instanceSender) deliver(ctx context.Context, list []*model.Event, missed loss) (arrived bool) {
 	w := l.queue.watcher
 	for {
 		err := l.send(ctx, list, missed)
@@ -88,12 +87,13 @@ func (l *instanceSender) deliver(ctx context.Context, list []*model.Event, misse
 			l.warned = true
 			w.hub.Log.Warn("cannot send events to a watcher on another node, so they are dropped", "watcher", w.Name, "node", l.instance.Node(), "of", l.module, "err", err)
 		}
-		l.queue.recordDropped(len(list), dropUnreachable)
+		l.queue.reportLoss(missed)
+		l.queue.recordDropped(list, dropUnreachable)
 		return false
 	}
 }
 
-func (l *instanceSender) send(ctx context.Context, list []*model.Event, missed bool) error {
+func (l *instanceSender) send(ctx context.Context, list []*model.Event, missed loss) error {
 	body, err := encodeBatch(list, missed)
 	if err != nil {
 		return err
@@ -119,8 +119,10 @@ func (l *instanceSender) sleep(ctx context.Context, delay time.Duration) bool {
 // fields, so a later release can add fields.
 type eventBatch struct {
 	// Missed is true if the sender has dropped events before this batch.
-	Missed bool         `json:"missed,omitempty"`
-	Events []batchEvent `json:"events,omitempty"`
+	Missed bool `json:"missed,omitempty"`
+	// MissedTenants narrows Missed to some tenants, each in the form of encoded context values. Release 0.6 neither writes nor reads it.
+	MissedTenants []string     `json:"missed_tenants,omitempty"`
+	Events        []batchEvent `json:"events,omitempty"`
 }
 
 // batchEvent is one event as it is sent to another node. It has only the fields of model.Event that the receiving code needs.
@@ -133,21 +135,32 @@ type batchEvent struct {
 	RemovedFields []string        `json:"removed_fields,omitempty"`
 }
 
-func encodeBatch(list []*model.Event, missed bool) ([]byte, error) {
-	b := eventBatch{Missed: missed, Events: make([]batchEvent, len(list))}
+func encodeBatch(list []*model.Event, missed loss) ([]byte, error) {
+	b := eventBatch{Missed: len(missed) > 0, Events: make([]batchEvent, len(list))}
+	for t := range missed {
+		if t != everyone {
+			b.MissedTenants = append(b.MissedTenants, t.AddTo(""))
+		}
+	}
 	for i, e := range list {
 		b.Events[i] = batchEvent{Topic: e.Topic, Schema: e.Schema, Trace: e.Trace, Cause: e.Cause, Data: e.Data, RemovedFields: e.RemovedFields}
 	}
 	return json.Marshal(b)
 }
 
-func decodeBatch(body []byte) (list []*model.Event, missed bool, err error) {
+func decodeBatch(body []byte, d Declaration) (list []*model.Event, missed loss, err error) {
 	var b eventBatch
 	if err := json.Unmarshal(body, &b); err != nil {
-		return nil, false, err
+		return nil, nil, err
 	}
 	for _, i := range b.Events {
 		list = append(list, &model.Event{Topic: i.Topic, Schema: i.Schema, Trace: i.Trace, Cause: i.Cause, Data: i.Data, RemovedFields: i.RemovedFields})
 	}
-	return list, b.Missed, nil
+	for _, values := range b.MissedTenants {
+		missed.add(d.ownerIn(values))
+	}
+	if b.Missed && len(missed) == 0 {
+		missed.add(everyone)
+	}
+	return list, missed, nil
 }

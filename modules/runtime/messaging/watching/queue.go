@@ -29,84 +29,101 @@ type eventQueue struct {
 	// ready wakes the goroutine that reads the queue, when there may be new events or dropped events to report.
 	ready chan struct{}
 
-	mu     sync.Mutex
-	events []*model.Event
-	bytes  int
-	// missed is true if events were dropped and the receiving instance has not been notified yet. closed is true once the queue
-	// accepts no more events.
-	missed, closed bool
+	mu      sync.Mutex
+	backlog backlog
+	// missed holds the tenants whose events were dropped, and of which the receiving instance has not been notified yet.
+	missed loss
+	// closed is true once the queue accepts no more events.
+	closed bool
 }
 
 func newQueue(w *watchingModule) *eventQueue {
 	return &eventQueue{watcher: w, ready: make(chan struct{}, 1)}
 }
 
-// push adds an event, and drops the oldest ones if the queue is full.
+// push adds an event. If the queue is full, it drops the oldest events of the tenant that takes the most room.
 func (q *eventQueue) push(e *model.Event) {
+	owned := ownedEvent{Event: e, owner: q.watcher.ownerOf(e)}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
 		return
 	}
 	q.watcher.hub.enqueued.Add(1)
-	q.events, q.bytes = append(q.events, e), q.bytes+len(e.Data)
-	for len(q.events) > maxQueueEvents || q.bytes > maxQueueBytes {
-		q.popLocked()
-		q.recordDroppedLocked(1, dropFull)
+	q.backlog.add(owned)
+	for q.backlog.bytes > maxQueueBytes {
+		q.dropFromLargestLocked(func(s *share) int { return s.bytes })
+	}
+	if q.backlog.len() > maxQueueEvents {
+		q.dropFromLargestLocked(func(s *share) int { return len(s.events) })
 	}
 	wake.Notify(q.ready)
 }
 
-// takeBatch removes and returns up to maxEvents events. It also reports whether events were dropped since the last call. The caller
+// takeBatch removes and returns up to maxEvents events. It also reports whose events were dropped since the last call. The caller
 // must account for the returned events with markFinished or recordDropped.
-func (q *eventQueue) takeBatch(maxEvents int) (batch []*model.Event, missed bool) {
+func (q *eventQueue) takeBatch(maxEvents int) (batch []*model.Event, missed loss) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for size := 0; len(q.events) > 0 && len(batch) < maxEvents; {
-		if size += len(q.events[0].Data) + len(q.events[0].Cause); size > maxBatchBytes && len(batch) > 0 {
+	for size := 0; q.backlog.len() > 0 && len(batch) < maxEvents; {
+		e := q.backlog.oldest()
+		if size += len(e.Data) + len(e.Cause); size > maxBatchBytes && len(batch) > 0 {
 			break
 		}
-		batch = append(batch, q.popLocked())
+		q.backlog.removeOldestOf(e.owner)
+		batch = append(batch, e.Event)
 	}
-	missed, q.missed = q.missed, false
+	missed, q.missed = q.missed, nil
 	return batch, missed
 }
 
 // markFinished records that count events from this queue have been handled, sent or dropped. Hub.FinishedCount reports the total.
 func (q *eventQueue) markFinished(count int) { q.watcher.hub.finished.Add(uint64(count)) }
 
-// recordDropped records that count events were lost, in the metric of dropped events. The next call of takeBatch then reports the
-// loss, so that the receiving instance is notified. A count of 0 causes only the notification.
-func (q *eventQueue) recordDropped(count int, reason string) {
+// recordDropped counts lost events, and reports the loss as reportLoss does.
+func (q *eventQueue) recordDropped(events []*model.Event, reason string) {
+	var lost loss
+	for _, e := range events {
+		lost.add(q.watcher.ownerOf(e))
+	}
+	q.reportLoss(lost)
+	q.countDropped(len(events), reason)
+}
+
+// reportLoss makes the next call of takeBatch return a loss, so that the receiving instance is notified.
+func (q *eventQueue) reportLoss(lost loss) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.recordDroppedLocked(count, reason)
+	q.missed.merge(lost)
 	wake.Notify(q.ready)
 }
 
-// close discards the queued events, and makes the queue ignore new events. It returns how many events it discarded. missed is true if
-// earlier events were dropped and the watching instance has not been notified of that yet.
-func (q *eventQueue) close() (discarded int, missed bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	discarded, q.events, q.bytes, q.closed = len(q.events), nil, 0, true
-	return discarded, q.missed
-}
-
-// popLocked removes and returns the oldest event. The caller holds mu.
-func (q *eventQueue) popLocked() *model.Event {
-	e := q.events[0]
-	q.events[0] = nil
-	q.events, q.bytes = q.events[1:], q.bytes-len(e.Data)
-	return e
-}
-
-// recordDroppedLocked records that count events were lost. Unlike recordDropped, it does not wake the goroutine that reads the queue.
-// The caller holds mu.
-func (q *eventQueue) recordDroppedLocked(count int, reason string) {
-	q.missed = true
+// countDropped adds to the metric of dropped events, and marks the events as finished.
+func (q *eventQueue) countDropped(count int, reason string) {
 	if count > 0 {
 		q.watcher.hub.droppedEvents.WithLabelValues(q.watcher.Name, reason).Add(float64(count))
 		q.markFinished(count)
 	}
+}
+
+// close discards the queued events, and makes the queue ignore new events. It returns how many events it discarded. missed is true if
+// events were dropped or discarded, and the watching instance has not been notified of that yet.
+func (q *eventQueue) close() (discarded int, missed bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	discarded = q.backlog.len()
+	for owner := range q.backlog.shares {
+		q.missed.add(owner)
+	}
+	q.backlog = backlog{}
+	q.closed = true
+	return discarded, len(q.missed) > 0
+}
+
+// dropFromLargestLocked drops the oldest event of the tenant whose share is the largest by a measure. The caller holds mu.
+func (q *eventQueue) dropFromLargestLocked(size func(*share) int) {
+	owner := q.backlog.largestOwner(size)
+	q.backlog.removeOldestOf(owner)
+	q.missed.add(owner)
+	q.countDropped(1, dropFull)
 }

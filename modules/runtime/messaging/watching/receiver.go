@@ -63,7 +63,7 @@ func (r *Receiver) RegisterRPCMethod() error {
 // receive queues the events of a batch from another node. It rejects the batch unless the sender's certificate names the module that
 // published the events.
 func (r *Receiver) receive(_ context.Context, req *wire.Request, _ *bytes.Buffer) error {
-	list, missed, err := decodeBatch(req.Body)
+	list, missed, err := decodeBatch(req.Body, r.watcher.Declaration)
 	if err != nil {
 		return status.New(status.Malformed, "", "the events for watcher %s cannot be read", r.watcher.Name).WithCause(err)
 	}
@@ -78,8 +78,8 @@ func (r *Receiver) receive(_ context.Context, req *wire.Request, _ *bytes.Buffer
 			"a node may send watcher %s only the events of a module that its certificate names", r.watcher.Name)
 	case queue == nil:
 		return wire.NotBegun(status.New(status.Unavailable, "module_unavailable", "watcher %s is not running", r.watcher.Name))
-	case missed && slices.ContainsFunc(r.watcher.hub.fanouts[req.Caller], func(rt *eventFanout) bool { return rt.watcher == r.watcher }):
-		queue.recordDropped(0, dropUnreachable)
+	case len(missed) > 0 && slices.ContainsFunc(r.watcher.hub.fanouts[req.Caller], func(rt *eventFanout) bool { return rt.watcher == r.watcher }):
+		queue.reportLoss(missed)
 	}
 	for _, e := range list {
 		if e.Topic != "" && r.watchersByTopic[e.Topic] != nil { // the sender's release may declare more topics
@@ -125,8 +125,8 @@ func (r *Receiver) run(ctx context.Context, q *eventQueue) {
 	handled := r.watcher.hub.handledEvents.WithLabelValues(r.watcher.Name)
 	for ctx.Err() == nil {
 		list, missed := q.takeBatch(1)
-		if missed {
-			r.callWatchers(ctx, "", nil)
+		for tenant := range missed {
+			r.notifyOfLoss(ctx, tenant)
 		}
 		switch {
 		case len(list) == 0:
@@ -138,11 +138,15 @@ func (r *Receiver) run(ctx context.Context, q *eventQueue) {
 			handled.Inc()
 			q.markFinished(1)
 		default:
-			r.callWatchers(ctx, "", nil)
-			r.watcher.hub.droppedEvents.WithLabelValues(r.watcher.Name, dropFailed).Inc()
-			q.markFinished(1)
+			r.notifyOfLoss(ctx, r.watcher.ownerOf(list[0]))
+			q.countDropped(1, dropFailed)
 		}
 	}
+}
+
+// notifyOfLoss calls the functions from delivery.Missed. Their context has the tenant whose events were lost, or none for everyone.
+func (r *Receiver) notifyOfLoss(ctx context.Context, tenant tenancy.Tenant) {
+	r.callWatchers(tenant.With(ctx), "", nil)
 }
 
 // callWatchers passes an event to all handler functions of its topic. It returns false if a handler could not decode the event or

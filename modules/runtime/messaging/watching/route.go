@@ -92,7 +92,7 @@ func (r *eventFanout) startSender(instance balance.Instance) *instanceSender {
 	l := &instanceSender{module: r.module, instance: instance, queue: newQueue(r.watcher), cancel: cancel, closing: make(chan struct{})}
 	if _, missed := r.missedSince[instance.ID]; missed {
 		delete(r.missedSince, instance.ID)
-		l.queue.recordDropped(0, dropUnreachable)
+		l.queue.reportLoss(loss{everyone: {}})
 	}
 	r.running.Go(func() { l.run(ctx) })
 	return l

@@ -97,7 +97,8 @@ func (c *cluster) startNode(name, module string) *node {
 	d, err := dispatch.New(dispatch.Params{Log: log, Metrics: n.metrics, Remote: m.Remote()})
 	require.NoError(t, err)
 	n.hub, err = watching.NewHub(watching.Params{
-		Declarations: []watching.Declaration{{Name: "eye", Host: "eye", Topics: topics}}, Dispatcher: d, Remote: m.Remote(), Log: log, Metrics: n.metrics,
+		Declarations: []watching.Declaration{{Name: "eye", Host: "eye", Topics: topics, Tenant: tenant}},
+		Dispatcher:   d, Remote: m.Remote(), Log: log, Metrics: n.metrics,
 	})
 	require.NoError(t, err)
 	require.NoError(t, m.Attach(d, nil, 0))
@@ -120,13 +121,17 @@ func (n *node) watch(t *testing.T) *node {
 		case <-ctx.Done():
 		}
 	}
-	r, err := n.hub.NewReceiver("eye", "", []delivery.Watcher{delivery.Watch(counted, record), delivery.Missed(func(ctx context.Context) { record(ctx, missedMarker) })})
+	n.startReceiver(t, delivery.Watch(counted, record), delivery.Missed(func(ctx context.Context) { record(ctx, missedMarker) }))
+	return n
+}
+
+func (n *node) startReceiver(t *testing.T, watchers ...delivery.Watcher) {
+	r, err := n.hub.NewReceiver("eye", "", watchers)
 	require.NoError(t, err)
 	require.NoError(t, r.RegisterRPCMethod())
 	r.Start()
 	n.hub.Dispatcher.Serve("eye")
 	t.Cleanup(func() { require.NoError(t, r.Stop(context.Background())) })
-	return n
 }
 
 func (n *node) commit(numbers ...int) {
