@@ -104,7 +104,7 @@ func (a *API) mountForwardableRoutes(mux *http.ServeMux, forward *requestForward
 	mux.HandleFunc("GET /events/due", jsonHandler(a.Events.listTimers))
 	mux.HandleFunc("GET /events/{id}", jsonHandler(a.Events.showEvent))
 	mux.HandleFunc("GET /events/tail", jsonHandler(a.EventTail.tailEvents))
-	mux.HandleFunc("POST /events/due", a.Auth.commandHandler("events due", jsonCommand(a.EventChanges.fireOrCancelTimer)))
+	mux.HandleFunc("POST /events/due", a.Auth.commandHandler("events due", filterCommand(a.EventChanges.fireOrCancelTimer)))
 	mux.HandleFunc("POST /events/retry", a.Auth.commandHandler("events retry", a.EventChanges.retryDeliveries))
 	mux.HandleFunc("POST /events/replay", a.Auth.commandHandler("events replay", a.EventChanges.replayEvents))
 	mux.HandleFunc("POST /events/drop", a.Auth.commandHandler("events drop", a.EventChanges.dropDeliveries))

@@ -1,12 +1,8 @@
 package adminapi
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"time"
 
@@ -115,18 +111,10 @@ func (h *EventChangeHandler) replayEvents(ctx context.Context, body []byte) (any
 	return admin.EventChangeReply{Count: n, Replay: id}, nil
 }
 
-// parseEventChangeRequest decodes the body of a retry, drop or replay. It rejects unknown fields, because a misspelt filter would select
-// too much.
+// parseEventChangeRequest decodes the body of a retry, drop or replay.
 func parseEventChangeRequest(body []byte) (req admin.EventChangeRequest, f model.Filter, err error) {
-	d := json.NewDecoder(bytes.NewReader(body))
-	d.DisallowUnknownFields()
-	if err = d.Decode(&req); err == nil {
-		if _, after := d.Token(); !errors.Is(after, io.EOF) {
-			err = errors.New("there is text after the object")
-		}
-	}
-	if err != nil {
-		return req, f, status.New(status.Malformed, "", "the body is not a valid JSON filter: %v", err)
+	if err := decodeFilter(body, &req); err != nil {
+		return req, f, err
 	}
 	f, err = req.Filter(time.Now())
 	return req, f, err

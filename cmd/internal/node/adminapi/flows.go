@@ -73,7 +73,7 @@ func (h *FlowHandler) showRun(r *http.Request) (any, error) {
 }
 
 func (h *FlowHandler) changeRuns(verb string) commandFunc {
-	return jsonCommand(func(ctx context.Context, req admin.FlowChangeRequest) (any, error) {
+	return filterCommand(func(ctx context.Context, req admin.FlowChangeRequest) (any, error) {
 		if err := validateFlowChange(verb, req); err != nil {
 			return nil, err
 		}

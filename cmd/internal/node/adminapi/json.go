@@ -1,8 +1,10 @@
 package adminapi
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 
@@ -61,6 +63,30 @@ func jsonCommand[Request, Reply any](do func(context.Context, Request) (Reply, e
 		}
 		return do(ctx, request)
 	}
+}
+
+// filterCommand is like jsonCommand, for a request that selects what to change.
+func filterCommand[Request, Reply any](do func(context.Context, Request) (Reply, error)) commandFunc {
+	return func(ctx context.Context, body []byte) (any, error) {
+		var request Request
+		if err := decodeFilter(body, &request); err != nil {
+			return nil, err
+		}
+		return do(ctx, request)
+	}
+}
+
+// decodeFilter rejects unknown fields, because a misspelt filter would select too much, such as the work of all tenants.
+func decodeFilter(body []byte, request any) error {
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.DisallowUnknownFields()
+	if err := d.Decode(request); err != nil {
+		return status.New(status.Malformed, "", "the body is not a valid JSON filter: %v", err)
+	}
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return status.New(status.Malformed, "", "the body is not a valid JSON filter: there is text after the object")
+	}
+	return nil
 }
 
 // rewriteProgramNameInResponses replaces "holon" with the program's own name in the shell commands that responses suggest. The web console needs

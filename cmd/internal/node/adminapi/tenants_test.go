@@ -30,3 +30,9 @@ func TestKeyOfManyTenants(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, stored, "an empty key names no run of the tenant")
 }
+
+func TestMisspeltTenantChangesNoRun(t *testing.T) {
+	t.Parallel()
+	_, err := new(FlowHandler).changeRuns("drop")(t.Context(), []byte(`{"flow": "billing.collect", "all": true, "tenant_id": "south"}`))
+	require.ErrorContains(t, err, `unknown field "tenant_id"`)
+}
