@@ -11,6 +11,7 @@ import (
 
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/messaging/inlets"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -112,12 +113,14 @@ func markCalls(name tenancy.Name) []endpoint.Middleware {
 	}}
 }
 
-// markRequests is like markCalls, for routes and plain handlers. It must be the innermost middleware.
+// markRequests is like markCalls, for routes and plain handlers. It also refuses a request that expects another tenant, so it must be the
+// innermost middleware.
 func markRequests(name tenancy.Name) []func(http.Handler) http.Handler {
 	if name == "" {
 		return nil
 	}
-	return []func(http.Handler) http.Handler{func(next http.Handler) http.Handler {
+	mark := func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { next.ServeHTTP(w, r.WithContext(name.Mark(r.Context()))) })
-	}}
+	}
+	return []func(http.Handler) http.Handler{mark, httpapi.RequireExpectedTenant}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"holon/cmd"
@@ -40,7 +41,7 @@ func Program() cmd.Program {
 	billing := modules.New(contract.Contract{Module: "billing", Major: 1, Topics: []contract.AnyTopic{wasIssued, isOverdue}},
 		modules.Tenant(org),
 		modules.Database(nil),
-		modules.RouteMiddleware(setTenant),
+		modules.RouteMiddleware([]func(http.Handler) http.Handler{nameTenantByHost, setTenant}),
 		modules.Routes(addRoutes),
 		modules.Handler(modules.HTTP{Prefix: "/invoices/", Access: web.Public, Handler: newHandler}),
 		modules.Subscribe(contract.Subscriber{Name: "billing.letters", Replayable: true}, modules.On(wasIssued, sendLetter)),
@@ -56,6 +57,16 @@ func setTenant(next http.Handler) http.Handler {
 			ctx, _ = org.With(ctx, id) // the tests send valid IDs
 		}
 		next.ServeHTTP(w, r.WithContext(ctx))
+	})
+}
+
+// nameTenantByHost lets the host NAME.billing.test stand for the header.
+func nameTenantByHost(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if id, ok := strings.CutSuffix(r.Host, ".billing.test"); ok && r.Header.Get(Header) == "" {
+			r.Header.Set(Header, id)
+		}
+		next.ServeHTTP(w, r)
 	})
 }
 

@@ -1,8 +1,9 @@
 // Events: what waits for whom, what is stuck and why, and what became of each.
 import { inletTable, outletTrouble } from './brokers.js'
+import { backlogWithin, maxCounted, scopeOf } from './events_backlog.js'
 import { desk, get, mayChange } from './node.js'
 import { act, address, age, at, columns, command, empty, filterOf, head, html, many, nothing, only, quoted, refusal, repeat, tabs, watched } from './parts.js'
-import { tenantFilter, tenantLabel } from './tenants.js'
+import { tenantFilter, tenantHint, tenantLabel } from './tenants.js'
 
 const fields = ['id', 'topic', 'key', 'tenant', 'subscriber', 'state', 'since', 'until']
 const rowID = r => `${r.id} ${r.subscriber} ${r.replay || ''}`
@@ -16,12 +17,11 @@ export function open(query, again) {
   const list = watched(async () => {
     const narrow = fields.some(name => filter[name])
     const [all, found] = await Promise.all([get('/events/cluster', narrow ? { limit: 1 } : {}), narrow ? get('/events/cluster', filter) : undefined])
-    const backlog = /** @type {Backlog[]} */ (all.backlog || []) // it comes with the first page of everything
-    const parked = backlog.some(b => b.parked) ? (await get('/events/cluster', { state: 'parked', limit: 200 })).items : []
+    const { backlog, parked, isPartial } = await backlogWithin(all.backlog || [], filter.id ? {} : filter) // it comes with the first page of everything
     const on = filter.id && found.items[0]?.node
     const event = on && await get(desk(on, `/events/${encodeURIComponent(filter.id)}`))
     if (!older.length) next = (found || all).next
-    return { on, event, items: /** @type {Entry[]} */ ((found || all).items), missing: all.missing || [], backlog, outlets: all.outlets || [], inlets: all.inlets || [], parked: /** @type {Entry[]} */ (parked) }
+    return { on, event, items: /** @type {Entry[]} */ ((found || all).items), missing: all.missing || [], backlog, isPartial, outlets: all.outlets || [], inlets: all.inlets || [], parked: /** @type {Entry[]} */ (parked) }
   }, again, data => data.items.map(rowID))
   const more = () => get('/events/cluster', { ...filter, before: next }).then(page => {
     older = [...older, ...page.items]
@@ -30,7 +30,7 @@ export function open(query, again) {
 
   function view() {
     if (!list.data) return list.failure('Events')
-    const { backlog, event, inlets, items, missing, on, outlets, parked } = list.data
+    const { backlog, event, inlets, isPartial, items, missing, on, outlets, parked } = list.data
     const place = node => ({ node, flag: ` --node ${quoted(node)}` })
     const states = /** @type {[string, string][]} */ (['all', 'waiting', 'running', 'retrying', 'parked', 'delivered'].map(s => [s, address('events', { ...filter, state: s === 'all' ? '' : s })]))
     const known = new Set(items.map(rowID))
@@ -39,17 +39,18 @@ export function open(query, again) {
     return html`${head('Events', list.tools())}
       ${refusal(list.fault)}
       ${missing.map(text => html`<p class="refusal">Not all events are here. <bdi>${text}</bdi></p>`)}
-      ${filter.id ? detail(event, filter.id, place(on || ''), list.refresh) : html`<section class="sheet stack"><h2>Subscribers</h2>${subscribers(backlog, parked, outlets, place, list.refresh)}${only()}</section>`}
+      ${filter.id ? detail(event, filter.id, place(on || ''), list.refresh, filter.tenant) : html`<section class="sheet stack"><h2>Subscribers${tenantLabel(filter)}</h2>${subscribers(backlog, parked, outlets, place, list.refresh, scopeOf(filter), isPartial)}
+        ${isPartial ? html`<p class="soft">Only the newest ${maxCounted.toLocaleString('en')} deliveries of each state are counted. Choose a subscriber to count only its own.</p>` : nothing}${only()}</section>`}
       ${filter.id || !inlets.length ? nothing : html`<section class="sheet stack"><h2>Inlets</h2>${inletTable(inlets)}</section>`}
       ${filter.id ? nothing : html`<section class="sheet stack">
         <div class="head">${tabs('State', states, filter.state || 'all')}
           ${narrowed.length ? html`<span>only ${narrowed.map(name => html`${name} <code>${filter[name]}</code> `)}<a href=${address('events', { state: filter.state })}>all events</a></span>` : nothing}</div>
         ${tenantFilter('events', filter)}
         ${rows.length ? html`<table class="list flow">${columns('Time | Topic | For | State | Key')}
-          <tbody>${repeat(rows, rowID, r => html`<tr><td>${at(r.time)}</td><td><a href=${address('events', { id: r.id })}>${r.topic}</a></td>
+          <tbody>${repeat(rows, rowID, r => html`<tr><td>${at(r.time)}</td><td><a href=${address('events', { id: r.id, tenant: filter.tenant })}>${r.topic}</a></td>
             <td>${r.subscriber ? html`<a href=${address('events', { subscriber: r.subscriber, state: filter.state, tenant: filter.tenant })}>${r.subscriber}</a>` : nobody}${r.replay ? html`<small class="soft">replay</small>` : nothing}</td>
             <td>${state(r)}</td><td><bdi><code>${r.key}</code></bdi>${tenantLabel(r)}</td></tr>`)}</tbody></table>`
-    : empty(filter.state || narrowed.length ? 'No such events.' : 'No events yet.', filter.state === 'parked' ? 'Nothing is stuck.' : 'What modules announce is listed here, newest first.')}
+    : empty(filter.state || narrowed.length ? 'No such events.' : 'No events yet.', tenantHint(filter) || (filter.state === 'parked' ? 'Nothing is stuck.' : 'What modules announce is listed here, newest first.'))}
         ${next ? html`<p><button type="button" @click=${more}>Older events</button></p>` : nothing}
       </section>`}`
   }
@@ -71,38 +72,38 @@ const flags = filter => Object.entries(filter).filter(([, value]) => value).map(
 /** @typedef {{node: string, flag: string}} Place the node that has the events, and how a verb names it */
 
 /** subscribers is what each has yet to get. What is parked is told with its reasons. @param {Backlog[]} backlog @param {Entry[]} parked @param {Outlet[]} outlets @param {(node: string) => Place} place */
-function subscribers(backlog, parked, outlets, place, then) {
+function subscribers(backlog, parked, outlets, place, then, scope, isPartial) {
   if (!backlog.length) return empty('No module subscribes to events.')
   return html`<table class="list flow">${columns('Subscriber | Publisher | Waiting> | Failing> | Oldest> | Parked> | Why')}
     <tbody>${repeat(backlog, b => `${b.module} ${b.subscriber}`, b => {
     /** @type {Map<string, number>} */
     const reasons = new Map()
     for (const r of parked) if (r.subscriber === b.subscriber && r.topic.startsWith(`${b.module}.`)) reasons.set(r.reason || 'unknown', (reasons.get(r.reason || 'unknown') || 0) + 1)
-    const filter = { subscriber: b.subscriber, state: 'parked' }
+    const filter = { subscriber: b.subscriber, state: 'parked', ...scope }
     const there = place(b.node)
     const waiting = b.open - (b.failing || 0)
     // The filter also takes what other modules of the node have parked for this subscriber.
     const taken = backlog.reduce((n, o) => o.node === b.node && o.subscriber === b.subscriber ? n + o.parked : n, 0)
-    return html`<tr><td><a href=${address('events', { subscriber: b.subscriber })}>${b.subscriber}</a></td><td>${b.module} <small class="soft">on <bdi>${b.node}</bdi></small></td>
+    return html`<tr><td><a href=${address('events', { subscriber: b.subscriber, ...scope })}>${b.subscriber}</a></td><td>${b.module} <small class="soft">on <bdi>${b.node}</bdi></small></td>
       <td data-name="waiting" class="n ${waiting ? 'waiting' : ''}">${waiting.toLocaleString('en')}</td>
       <td data-name="failing" class="n">${b.failing ? html`<a class="failing" href=${address('events', { ...filter, state: 'retrying' })}>${b.failing.toLocaleString('en')}</a>` : 0}</td>
       <td data-name="oldest" class="n">${b.oldest && b.open ? age(b.oldest) : '–'}</td>
       <td data-name="parked" class="n">${b.parked ? html`<a class="failing" href=${address('events', filter)}>${b.parked.toLocaleString('en')}</a>` : 0}</td>
       <td>${outletTrouble(outlets.find(o => `outlet.${o.name}` === b.subscriber && o.module === b.module))}${[...reasons].sort((x, y) => y[1] - x[1]).slice(0, 5).map(([reason, n]) => html`<p class="reason">${n} × <bdi>${reason}</bdi></p>`)}
-        ${b.parked ? html`<div class="buttons">${retry(filter, taken, there, then)} ${drop(filter, taken, there, then)}</div>${command(`holon events retry${flags(filter)}${there.flag}`)}` : nothing}</td></tr>`
+        ${b.parked ? html`<div class="buttons">${retry(filter, taken, there, then, isPartial)} ${drop(filter, taken, there, then, isPartial)}</div>${command(`holon events retry${flags(filter)}${there.flag}`)}` : nothing}</td></tr>`
   })}</tbody></table>`
 }
 
 /** @param {Record<string, string>} filter @param {Place} there */
-const retry = (filter, n, there, then) => act({
-  label: `Retry ${n === 1 ? 'it' : n.toLocaleString('en')}`, title: `Retry ${many(n, 'delivery', 'deliveries')}?`,
+const retry = (filter, n, there, then, isPartial = false) => act({
+  label: `Retry ${n === 1 ? 'it' : n.toLocaleString('en')}`, title: html`Retry ${isPartial ? 'at least ' : ''}${many(n, 'delivery', 'deliveries')}?${tenantLabel(filter)}`,
   about: 'They are tried at once. What fails again is parked again. Later events of their keys may have been handled meanwhile.', path: desk(there.node, '/events/retry'), body: filter, command: `holon events retry${flags(filter)}${there.flag}`, then,
   done: r => r.count ? `${many(r.count, 'delivery is', 'deliveries are')} due at once.${r.warning ? ` Warning: ${r.warning}` : ''}` : 'There was nothing left to retry.',
 })
 
 /** @param {Record<string, string>} filter @param {Place} there */
-const drop = (filter, n, there, then) => act({
-  label: 'Drop…', title: `Drop ${many(n, 'delivery', 'deliveries')}?`, typed: String(n),
+const drop = (filter, n, there, then, isPartial = false) => act({
+  label: 'Drop…', title: html`Drop ${isPartial ? 'at least ' : ''}${many(n, 'delivery', 'deliveries')}?${tenantLabel(filter)}`, typed: String(n),
   about: html`These facts are lost to <strong>${filter.subscriber}</strong>, and its data may stay wrong. The events stay in the log, and a replay can still deliver them.`,
   path: desk(there.node, '/events/drop'), body: filter, command: `holon events drop${flags(filter)}${there.flag}`, then, done: r => `${many(r.count, 'delivery is', 'deliveries are')} dropped.`,
 })
@@ -116,8 +117,8 @@ const cancel = (filter, there, then) => act({
 })
 
 /** detail is one event, its deliveries and what caused it. @param {Place} there */
-function detail(e, id, there, refresh) {
-  const back = html`<a class="button" href="#/events">All events</a>`
+function detail(e, id, there, refresh, tenant) {
+  const back = html`<a class="button" href=${address('events', { tenant })}>All events</a>`
   if (!e) return html`<section class="sheet">${head('Event', back)}${empty('No node that answers has an event with this id.', html`<a href=${address('search', { text: id })}>Look for it as a key</a>`)}</section>`
   const trace = e.trace?.split('-')[1]
   return html`<section class="sheet stack"><div class="head"><h2>${e.topic}</h2>${back}</div>

@@ -1,7 +1,7 @@
 // The Flows page: the runs of all nodes with their steps, and buttons that repair a run.
 import { desk, get, mayChange } from './node.js'
 import { act, address, at, columns, command, empty, filterField, filterOf, head, html, incomplete, nothing, only, quoted, refusal, repeat, tabs, watched } from './parts.js'
-import { owner, ownerFlag, tenantFilter, tenantLabel } from './tenants.js'
+import { owner, ownerFlag, tenantFilter, tenantHint, tenantLabel } from './tenants.js'
 
 /**
  * @typedef {{kind: string, name?: string, status: string, attempts?: number, error?: string, began: string, due?: string,
@@ -45,10 +45,10 @@ export function open(query, redraw) {
       ${incomplete(problems)}
       <section class="sheet stack">${filterForm(filter)}
         ${runs.length ? html`<table class="list flow runs">${columns('Key | Flow | Status | Since | Details | Actions')}
-          ${repeat(runs, runID, (/** @type {Run} */ run) => runRows(run, opened.has(runID(run)), toggle, page.refresh))}</table>`
-          : Object.values(filter).some(Boolean) ? empty('No run matches.', html`<a href="#/flows">Show all runs</a>`)
+          ${repeat(runs, runID, (/** @type {Run} */ run) => runRows(run, opened.has(runID(run)), toggle, page.refresh, filter.tenant))}</table>`
+          : Object.values(filter).some(Boolean) ? empty('No run matches.', html`${tenantHint(filter)} <a href="#/flows">Show all runs</a>`)
             : empty('No flow has a run.', 'A flow is work in steps that either finishes or is undone. Modules declare it with modules.Flow.')}
-        ${hasMore ? html`<p class="soft">There are more runs. Use a filter, or ${command('holon flows ls --limit 1000')}</p>` : nothing}
+        ${hasMore ? html`<p class="soft">There are more runs. Use a filter, or ${command(`holon flows ls --limit 1000${filter.tenant ? ownerFlag(filter) : ''}`)}</p>` : nothing}
       </section>${only()}`
   }
   /** Restores the focus, which a row loses when it moves in the list. */
@@ -110,12 +110,12 @@ const isFailing = step => Boolean(step?.error) && !step?.paused && (step?.status
 /** Returns the step that a run is at, unless the run has stopped there. @param {Run} run */
 const openStep = run => run.status === 'dropped' || run.problem ? undefined : run.steps.find(s => s.status === 'running' || s.status === 'waiting')
 
-/** @param {Run} run @param {boolean} isOpen @param {(run: Run) => void} toggle @param {() => void} refresh */
-function runRows(run, isOpen, toggle, refresh) {
+/** @param {Run} run @param {boolean} isOpen @param {(run: Run) => void} toggle @param {() => void} refresh @param {string} tenant */
+function runRows(run, isOpen, toggle, refresh, tenant) {
   const step = openStep(run)
   return html`<tbody><tr>
     <td><button type="button" class="quiet" aria-expanded=${isOpen} @click=${() => toggle(run)}><bdi>${run.key}</bdi></button>${tenantLabel(run)}</td>
-    <td><a href=${address('flows', { flow: run.flow })}>${run.flow}</a></td>
+    <td><a href=${address('flows', { flow: run.flow, tenant })}>${run.flow}</a></td>
     <td>${statusLabel(isFailing(step) && run.status !== 'undoing' ? 'failing' : run.status)}</td>
     <td data-name="since">${at(run.since)}</td>
     <td>${run.problem ? html`<p class="failing">${run.status === 'parked' ? 'Parked' : 'Waits'} because <bdi>${run.problem}</bdi></p>` : nothing}

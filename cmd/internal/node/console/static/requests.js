@@ -1,7 +1,7 @@
 // The list of a gateway's recent requests. timeline.js shows one of them.
 import { desk, gateway, get } from './node.js'
 import { address, at, columns, empty, filterOf, head, html, nothing, rate, refusal, repeat, span, tabs, watched } from './parts.js'
-import { tenantFilter, tenantLabel } from './tenants.js'
+import { tenantFilter, tenantHint, tenantLabel } from './tenants.js'
 import { eventsMissing, laterFailure, openRequest } from './timeline.js'
 
 /** Clients may name two requests alike. @param {Kept} r */
@@ -37,7 +37,7 @@ export function open(query, again) {
               <td class=${r.status >= 500 || !r.status ? 'failing' : ''}>${r.status || 'broke off'} ${r.code ? html`<small><bdi>${r.code}</bdi></small>` : nothing}
                 ${laterFailure(r, failing)}</td>
               <td class="n">${span(r.took_ns / 1e6)}</td><td>${most(r)}</td></tr>`)}</tbody></table>`
-    : empty(kind || route || tenant ? 'No such requests in the last 15 minutes.' : keepsAll ? 'No request has come yet.' : 'No request failed or was slow in the last 15 minutes.', 'They appear here by themselves.')}
+    : empty(kind || route || tenant ? 'No such requests in the last 15 minutes.' : keepsAll ? 'No request has come yet.' : 'No request failed or was slow in the last 15 minutes.', tenantHint(filter) || 'They appear here by themselves.')}
         </section>
         <aside><h2>Routes</h2>${routes(status.gateway?.traffic || [], filter)}</aside>
       </div>`

@@ -1,7 +1,7 @@
 // The Schedules page: the schedules and the pending timers of all nodes, each with a button that runs it now.
 import { desk, get } from './node.js'
 import { act, address, at, columns, command, empty, head, html, incomplete, nothing, only, quoted, refusal, repeat, span, watched } from './parts.js'
-import { owner, ownerFlag, tenantFilter, tenantLabel } from './tenants.js'
+import { owner, ownerFlag, tenantFilter, tenantHint, tenantLabel } from './tenants.js'
 
 /**
  * @typedef {{name: string, cron: string, zone?: string, next?: string, began?: string, ended?: string, fault?: string}} Schedule
@@ -25,8 +25,8 @@ export function open(query, redraw) {
     return html`${head('Schedules', page.tools())}
       ${refusal(page.fault)}
       ${incomplete(problems)}
-      <section class="sheet stack"><h2>Schedules</h2>${scheduleTable(modules, page.refresh)}</section>
-      <section class="sheet stack"><h2>Timers</h2>${tenantFilter('schedules', { tenant })}${timerTable(timers, page.refresh)}</section>
+      <section class="sheet stack"><h2>Schedules</h2>${scheduleTable(modules, page.refresh, tenant)}</section>
+      <section class="sheet stack"><h2>Timers</h2>${tenantFilter('schedules', { tenant })}${timerTable(timers, page.refresh, tenant)}</section>
       ${only()}`
   }
   return { view, close: page.close }
@@ -94,17 +94,17 @@ const timerID = timer => `${timer.topic} ${timer.key}\n${timer.tenant}`
 /** @param {string} node */
 const nodeLink = node => html`<a href=${address('nodes', { node })}><bdi>${node}</bdi></a>`
 
-/** @param {RunningModule[]} modules @param {() => void} refresh */
-function scheduleTable(modules, refresh) {
+/** @param {RunningModule[]} modules @param {() => void} refresh @param {string} tenant */
+function scheduleTable(modules, refresh, tenant) {
   const rows = modules.flatMap(module => (module.schedules || []).map(schedule => ({ module, schedule })))
   if (!rows.length) return empty('No running module has a schedule.')
   return html`<table class="list flow">${columns('Schedule | Module | When | Last run | Next run | Action')}
     <tbody>${repeat(rows, (/** @type {typeof rows[0]} */ row) => row.schedule.name, (/** @type {typeof rows[0]} */ row) =>
-      scheduleRow(row.module, row.schedule, refresh))}</tbody></table>`
+      scheduleRow(row.module, row.schedule, refresh, tenant))}</tbody></table>`
 }
 
-/** @param {RunningModule} module @param {Schedule} schedule @param {() => void} refresh */
-function scheduleRow(module, schedule, refresh) {
+/** @param {RunningModule} module @param {Schedule} schedule @param {() => void} refresh @param {string} tenant */
+function scheduleRow(module, schedule, refresh, tenant) {
   const [node, ...replicas] = module.nodes
   return html`<tr>
     <td><span class="state ${schedule.fault ? 'failing' : schedule.ended ? 'ready' : ''}">${schedule.name}</span></td>
@@ -112,7 +112,7 @@ function scheduleRow(module, schedule, refresh) {
     <td><code>${schedule.cron}</code> ${schedule.zone}</td>
     <td data-name="last run">${lastRun(schedule)}</td>
     <td data-name="next run">${schedule.next ? dateAndTime(schedule.next) : 'never'}</td>
-    <td>${runSchedule(schedule.name, node, refresh)}</td>
+    <td>${tenant ? html`<span class="soft">It runs for all tenants.</span> <a href="#/schedules">Remove the filter</a>` : runSchedule(schedule.name, node, refresh)}</td>
   </tr>`
 }
 
@@ -141,17 +141,17 @@ function runSchedule(name, node, refresh) {
   })
 }
 
-/** @param {Timer[]} timers @param {() => void} refresh */
-function timerTable(timers, refresh) {
-  if (!timers.length) return empty('No timer is pending.', 'A timer is an event that a module has stored, to publish it at a later time.')
+/** @param {Timer[]} timers @param {() => void} refresh @param {string} tenant */
+function timerTable(timers, refresh, tenant) {
+  if (!timers.length) return empty('No timer is pending.', tenantHint({ tenant }) || 'A timer is an event that a module has stored, to publish it at a later time.')
   return html`<table class="list flow">${columns('Due | Topic | Key | Node | Action')}
-    <tbody>${repeat(timers.slice(0, maxTimers), timerID, (/** @type {Timer} */ timer) => timerRow(timer, refresh))}</tbody></table>
+    <tbody>${repeat(timers.slice(0, maxTimers), timerID, (/** @type {Timer} */ timer) => timerRow(timer, refresh, tenant))}</tbody></table>
     ${timers.length > maxTimers ? html`<p class="soft">These are the ${maxTimers} earliest timers. For more:
-      ${command(`holon events due --limit 1000 --node ${quoted(timers[maxTimers].node)}`)}</p>` : nothing}`
+      ${command(`holon events due --limit 1000 --node ${quoted(timers[maxTimers].node)}${tenant ? ownerFlag({ tenant }) : ''}`)}</p>` : nothing}`
 }
 
-/** @param {Timer} timer @param {() => void} refresh */
-function timerRow(timer, refresh) {
+/** @param {Timer} timer @param {() => void} refresh @param {string} tenant */
+function timerRow(timer, refresh, tenant) {
   const { topic, key, due, node } = timer
   const endOfFlags = key.startsWith('-') ? '-- ' : ''
   const runNow = act({
@@ -163,7 +163,7 @@ function timerRow(timer, refresh) {
   })
   return html`<tr>
     <td>${dateAndTime(due)}</td>
-    <td><a href=${address('events', { topic })}>${topic}</a></td>
+    <td><a href=${address('events', { topic, tenant })}>${topic}</a></td>
     <td data-name="key"><bdi><code>${key}</code></bdi>${tenantLabel(timer)}</td>
     <td data-name="node">${nodeLink(node)}</td>
     <td>${runNow}</td>

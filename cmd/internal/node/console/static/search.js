@@ -52,9 +52,10 @@ async function searchEventKey(key) {
   const kept = traceIDs.length ? await keptRequests(key) : []
   const requests = traceIDs.map(id => {
     const request = kept.find(r => r.trace_id === id)
+    const tenants = [...new Set(items.filter(e => traceOf(e) === id).map(e => e.tenant))].filter(Boolean)
     return {
       kind: 'request', name: request ? `${request.method} ${request.path}` : `trace ${id}`, link: address('requests', { trace_id: id }),
-      about: `led to ${[...new Set(items.filter(e => traceOf(e) === id).map(e => e.topic))].reverse().join(', ')}`,
+      about: `${tenants.map(tenant => `tenant ${tenant}, `).join('')}led to ${[...new Set(items.filter(e => traceOf(e) === id).map(e => e.topic))].reverse().join(', ')}`,
     }
   })
   const events = items.map(e => ({

@@ -16,3 +16,10 @@ export const ownerFlag = ({ tenant }) => tenant ? ` --tenant ${quoted(tenant)}` 
 
 /** @param {string} page @param {Owned} filter */
 export const tenantFilter = (page, filter) => hasTenants ? filterField('Tenant', page, filter, 'tenant') : nothing
+
+/** Explains an empty list. holon has no list of tenants, so it cannot tell a wrong ID from a tenant without work. @param {Owned} filter */
+export const tenantHint = ({ tenant }) => tenant
+  ? html`Check the tenant <bdi><code>${tenant}</code></bdi>: it must be the whole ID, exactly as the list shows it without this filter.` : undefined
+
+/** Returns the header line with which a request fails unless it is for this tenant. @param {string} tenant */
+export const expectTenantHeader = tenant => `Holon-Expect-Tenant: ${encodeURIComponent(tenant)}`

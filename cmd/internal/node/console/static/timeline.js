@@ -2,7 +2,7 @@
 // The page of one request: its outcome, the causes of its failures, its bodies, and its steps on a time line.
 import { desk, gateway, get, mayChange } from './node.js'
 import { address, at, columns, command, empty, head, html, many, nothing, quoted, refusal, size, span, watched } from './parts.js'
-import { tenantLabel } from './tenants.js'
+import { expectTenantHeader, tenantLabel } from './tenants.js'
 
 /**
  * These types are the JSON of admin.Timeline.
@@ -182,7 +182,7 @@ function facts(r) {
   const failed = r.status >= 500 || !r.status
   return html`${fact('Response', html`<span class=${failed ? 'failing' : ''}>${r.status || 'broke off'} <bdi>${r.code || ''}</bdi></span>`)}
     ${fact('Took', duration(r.took_ns))}${fact('Time', at(r.time))}
-    ${fact('Route', html`<a href=${address('requests', { route: r.route })}><bdi>${r.method} ${r.route}</bdi></a>`)}
+    ${fact('Route', html`<a href=${address('requests', { route: r.route, tenant: r.tenant })}><bdi>${r.method} ${r.route}</bdi></a>`)}
     ${r.waited_ns && r.waited_ns > r.took_ns / 10 ? fact('The client sent for', duration(r.waited_ns)) : nothing}
     ${r.subject ? fact('User', html`<code>${r.subject}</code>`) : nothing}`
 }
@@ -310,10 +310,11 @@ function bodies(exchange, timeline, toggles) {
 function repeatSection(request, exchange, trace) {
   const target = encodeURI(request.path) + (exchange?.query ? `?${exchange.query}` : '')
   const isWhole = exchange?.origin && !trace.timeline.withheld // only a request that was kept with its bodies has an origin
+  const host = exchange?.origin?.split('//')[1]
   return html`<section class="sheet stack"><h2>Send it again</h2>
     ${isWhole && trace.publicAddress && (exchange.request.text || !exchange.request.size) ? repeatCommand(exchange, target, trace.publicAddress)
     : html`<p class="soft">The page does not have all that the client sent, so it cannot offer the request as a command.</p>`}
-    <p><a href=${address('try', { method: request.method, path: target })}>Try a request to this path</a></p>
+    <p><a href=${address('try', { method: request.method, path: target, host, tenant: request.tenant })}>Try a request to this path</a></p>
   </section>`
 }
 
@@ -343,6 +344,7 @@ function repeatCommand({ record, origin, request, has_token }, target, publicAdd
   const words = ['curl -gi', record.method === 'HEAD' ? '--head' : `-X ${quoted(record.method)}`, quoted(origin + target)]
   // The client has chosen the host name. The command must still reach this gateway, and not send the reader's token to that host.
   if (origin?.split('//')[1] !== publicAddress) words.push(`--connect-to ${quoted(`::${publicAddress}`)}`)
+  if (record.tenant) words.push(`-H ${quoted(expectTenantHeader(record.tenant))}`)
   if (has_token) words.push('-H "Authorization: Bearer $TOKEN"')
   if (request.text) words.push(`-H ${quoted(`Content-Type: ${request.type || ''}`)}`, `--data-raw ${quoted(request.text)}`)
   const line = words.join(' ')

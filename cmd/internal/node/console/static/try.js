@@ -2,13 +2,14 @@
 import { desk, mayChange, order } from './node.js'
 import { address, command, head, html, nothing, only, quoted, refusal, size, span, watched } from './parts.js'
 import { loadProgram, locateGateway } from './program.js'
+import { expectTenantHeader, tenantLabel } from './tenants.js'
 
 /**
  * @typedef {import('./program.js').Program} Program
  * @typedef {{method: string, path: string, token: string, headers: string, body: string}} Fields The texts in the form.
  * @typedef {{method: string, path: string, headers: Record<string, string>, body: string}} TestRequest
  * @typedef {{status: number, headers: Record<string, string[]>, body: string, cut?: boolean,
- *   request?: {trace_id: string, took_ns: number}}} TestResponse
+ *   request?: {trace_id: string, took_ns: number, tenant?: string}}} TestResponse
  */
 
 // The admin port's limit for the body of a command. A browser may not see the node's refusal of a much larger body.
@@ -43,7 +44,10 @@ function prefill(query) {
   const path = query.get('path')
   if (!path || String(query) === lastQuery) return
   lastQuery = String(query)
-  fields = { method: query.get('method') || 'GET', path, token: fields.token, headers: '', body: '' }
+  const host = query.get('host')
+  const tenant = query.get('tenant')
+  const headers = [host && `Host: ${host}`, tenant && expectTenantHeader(tenant)].filter(Boolean).join('\n')
+  fields = { method: query.get('method') || 'GET', path, token: fields.token, headers, body: '' }
   result = {}
 }
 
@@ -147,7 +151,7 @@ function summary() {
   if (result.fault) return refusal(result.fault)
   if (!result.response) return html`<p class="soft">${result.isPending ? 'Waiting for the response…' : 'Nothing has been sent yet.'}</p>`
   const { status, request } = result.response
-  return html`<p><strong class="state ${status < 400 ? 'ready' : 'failing'}">Status ${status}</strong>
+  return html`<p><strong class="state ${status < 400 ? 'ready' : 'failing'}">Status ${status}</strong>${tenantLabel(request || {})}
     ${request ? html`after ${span(request.took_ns / 1e6)} ·
       <a href=${address('requests', { trace_id: request.trace_id })}>What this request did</a>` : nothing}</p>`
 }
