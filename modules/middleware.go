@@ -57,7 +57,7 @@ func EventMiddleware(middleware any) Option {
 // them, or a constructor that returns either. The first middleware is the outermost. A constructor runs once for the routes and once for
 // the handler, and can take what they can.
 //
-// While a tenant's stream is open, the middleware gets a copy of its request every 3 s, and ends the stream by refusing it; see web.IsRecheck.
+// While a tenant's stream is open, the middleware gets a copy of its request every 3 s. A refusal ends the stream; see web.IsRecheck.
 func RouteMiddleware(middleware any) Option {
 	part := wiring.Contribute(kernel.RouteMiddleware, kernel.MiddlewareConstructor[func(http.Handler) http.Handler](middleware))
 	return func(m kernel.Module) kernel.Module {

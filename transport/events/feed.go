@@ -39,7 +39,8 @@ const keepAliveInterval = 5 * time.Second
 var ErrMissed = errors.New("the client has missed events")
 
 var errAllTenants = status.New(status.Internal, tenancy.MissingReason,
-	"a feed's client needs one tenant, but its context is from ContextValue.All, which is only for statements: name a tenant with ContextValue.With")
+	"a feed's client needs one tenant, but its context is from ContextValue.All, which is only for statements: "+
+		"name a tenant with ContextValue.With")
 
 // Send passes an event to the connected clients. It never waits for them.
 func (f *Feed[E]) Send(ctx context.Context, e E) { f.clients.send(ctx, e) }
