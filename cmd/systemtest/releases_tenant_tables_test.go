@@ -40,7 +40,7 @@ func requireAs(t *testing.T, node *process, tenant, statement, want string) {
 func (r sqlReleases) takeUpgradeStep(dir, beginning string, flags ...string) {
 	r.t.Helper()
 	check := append([]string{"check", "--data-dir", dir}, flags...)
-	for _, out := range []string{r.command(r.current, 1, check...), r.refusedStart(r.current, dir, flags...)} {
+	for _, out := range []string{r.command(r.current, 1, check...), r.refusedStart(r.current, dir, append(flags, "--accept", "all")...)} {
 		require.Contains(r.t, out, "bill:policies")
 		require.Contains(r.t, out, "nothing says whose rows the table lines has")
 		require.Contains(r.t, out, "FOREIGN KEY (tenant, invoice) REFERENCES invoices (tenant, id)")

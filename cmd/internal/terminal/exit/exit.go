@@ -69,6 +69,8 @@ func MessageAndCode(err error) (string, int) {
 	switch {
 	case isExitErr:
 		code, next = exitErr.Code, exitErr.Next
+	case isRefused && refused.AcceptableNames() == "":
+		code, next = Corrupt, "correct the program"
 	case isRefused:
 		code, next = Corrupt, "correct the program, or accept the loss: run the same command with --accept "+refused.AcceptableNames()
 	case isOwnPort:

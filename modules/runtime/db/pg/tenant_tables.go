@@ -4,26 +4,45 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlrows"
 	"holon/modules/runtime/db/sqltree"
 	"holon/modules/runtime/db/tenanttables"
+	"holon/transport/runtime/tenancy"
 )
 
 // declaredTable is what the policies of a table say about its rows.
 type declaredTable struct {
 	name, tenantColumn string
-	// isShared is true if the module says so, or if a policy shows all rows to every tenant.
+	// isShared is true if the module declares the table as shared, or if it is holon's.
 	hasPolicy, isShared bool
+	// isOpen is true if a permissive policy is USING (true) for everybody, and isOpenForWrites if that is not only for SELECT.
+	// isRestricted is true if a restrictive policy names the tenant's column.
+	isOpen, isOpenForWrites, isRestricted bool
 }
 
-// selectPolicies yields each table of the schemas $1 with the expression of each policy. A partition follows its table, and the table of an
-// extension is not the team's.
-const selectPolicies = `SELECT c.oid::bigint, nspname::text, relname::text,
-		polname IS NOT NULL, coalesce(polpermissive, false), coalesce(pg_get_expr(polqual, c.oid), '')
+// policy is a row of pg_policy. Its expression is empty if it has no USING.
+type policy struct {
+	expression                              string
+	isPermissive, isForPublic, isForReading bool
+}
+
+func (t *declaredTable) add(p policy, tenant tenancy.Name) {
+	condition, _ := sqltree.Parse(p.expression)
+	column := tenanttables.ColumnIn(condition, tenant)
+	opens := p.isPermissive && p.isForPublic && p.expression == "true"
+	t.tenantColumn = cmp.Or(t.tenantColumn, column)
+	t.isOpen = t.isOpen || opens
+	t.isOpenForWrites = t.isOpenForWrites || opens && !p.isForReading
+	t.isRestricted = t.isRestricted || !p.isPermissive && column != ""
+}
+
+// selectPolicies yields each table of the schemas $1 with each of its policies. A partition follows its table, and the table of an extension
+// is not the team's.
+const selectPolicies = `SELECT c.oid::bigint, nspname::text, relname::text, polname IS NOT NULL, coalesce(pg_get_expr(polqual, c.oid), ''),
+		polpermissive IS TRUE, (0 = ANY (polroles)) IS TRUE, (polcmd = 'r') IS TRUE
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace LEFT JOIN pg_policy ON polrelid = c.oid
 	WHERE nspname = ANY ($1::text[]) AND relkind IN ('r', 'p') AND (relrowsecurity OR NOT relispartition)
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
@@ -33,18 +52,16 @@ const selectPolicies = `SELECT c.oid::bigint, nspname::text, relname::text,
 func (p tenantProtection) readTables(ctx context.Context, db sqlrows.Querier) (all []*declaredTable, byID map[int64]*declaredTable, err error) {
 	byID = make(map[int64]*declaredTable)
 	var id int64
-	var schema, name, expression string
-	var hasPolicy, isPermissive bool
-	into := []any{&id, &schema, &name, &hasPolicy, &isPermissive, &expression}
+	var schema, name string
+	var hasPolicy bool
+	var row policy
+	into := []any{&id, &schema, &name, &hasPolicy, &row.expression, &row.isPermissive, &row.isForPublic, &row.isForReading}
 	err = sqlrows.ForEach(ctx, db, selectPolicies, []any{p.schemas}, into, func() {
 		if byID[id] == nil {
 			byID[id] = &declaredTable{name: name, hasPolicy: hasPolicy, isShared: p.isShared(schema, name)}
 			all = append(all, byID[id])
 		}
-		t := byID[id]
-		condition, _ := sqltree.Parse(expression)
-		t.tenantColumn = cmp.Or(t.tenantColumn, tenanttables.ColumnIn(condition, p.migrations.Tenant))
-		t.isShared = t.isShared || isPermissive && expression == "true"
+		byID[id].add(row, p.migrations.Tenant)
 	})
 	return all, byID, err
 }
@@ -63,50 +80,49 @@ func (p tenantProtection) tableGaps(ctx context.Context, db sqlrows.Querier) (ga
 	if err != nil {
 		return nil, err
 	}
-	var undeclared []string
+	isOlder, err := p.migrations.IsOlderThanData(ctx, db, sqlconn.QuoteName(p.schemas[0])+".")
+	if err != nil {
+		return nil, err
+	}
 	for _, t := range tables {
 		switch {
-		case t.tenantColumn != "", t.isShared:
+		case t.tenantColumn != "" && t.isOpenForWrites && !t.isRestricted:
+			gaps = append(gaps, tenanttables.OverlapGap(t.name))
+		case t.tenantColumn != "", t.isOpen, t.isShared, isOlder:
 		case t.hasPolicy:
 			gaps = append(gaps, fmt.Sprintf("no policy of the table %[1]s names its tenant's column: add CREATE POLICY own_tenant ON %[1]s AS RESTRICTIVE "+
 				"USING (COLUMN = current_setting('%[2]s')) to a migration", t.name, tenanttables.SettingOf(p.migrations.Tenant)))
 		default:
-			undeclared = append(undeclared, t.name)
+			gaps = append(gaps, tenanttables.UndeclaredGap(p.migrations.Tenant, t.name))
 		}
 	}
-	undeclaredGaps, err := p.migrations.UndeclaredGaps(ctx, db, sqlconn.QuoteName(p.schemas[0])+".", undeclared)
-	if err != nil {
-		return nil, err
-	}
-	keyGaps, err := p.foreignKeyGaps(ctx, db, byID)
-	return slices.Concat(undeclaredGaps, gaps, keyGaps), err
+	keys, err := p.readForeignKeys(ctx, db, byID)
+	return append(gaps, tenanttables.KeyGaps(keys)...), err
 }
 
-// selectForeignKeys yields the two tables of each key in the schemas $1, and their columns, which are separated by line breaks. A key that only
-// one partition has counts as that of its table.
+// selectForeignKeys yields the two tables of each key in the schemas $1, and their columns, which are separated by line breaks. The last column is
+// ForeignKey.SetsNull; before PostgreSQL 15, an action cannot name columns. A key that only one partition has counts as that of its table.
 const selectForeignKeys = `SELECT coalesce(pg_partition_root(conrelid)::oid, conrelid)::bigint, coalesce(pg_partition_root(confrelid)::oid, confrelid)::bigint,
-		string_agg(lower(own.attname), E'\n' ORDER BY place), string_agg(lower(other.attname), E'\n' ORDER BY place)
+		string_agg(lower(own.attname), E'\n' ORDER BY place), string_agg(lower(other.attname), E'\n' ORDER BY place),
+		bool_or(confupdtype = 'n' OR confdeltype = 'n' AND to_jsonb(k) ->> 'confdelsetcols' IS NULL)
 	FROM pg_constraint k JOIN pg_namespace n ON n.oid = connamespace, unnest(conkey, confkey) WITH ORDINALITY AS pair (own_number, other_number, place),
 		pg_attribute own, pg_attribute other
 	WHERE nspname = ANY ($1::text[]) AND contype = 'f' AND conparentid = 0
 		AND (own.attrelid, own.attnum, other.attrelid, other.attnum) = (conrelid, own_number, confrelid, other_number)
 	GROUP BY k.oid, conname, conrelid, confrelid ORDER BY conname`
 
-func (p tenantProtection) foreignKeyGaps(ctx context.Context, db sqlrows.Querier, tables map[int64]*declaredTable) (gaps []string, err error) {
+func (p tenantProtection) readForeignKeys(ctx context.Context, db sqlrows.Querier, tables map[int64]*declaredTable) ([]tenanttables.ForeignKey, error) {
+	var keys []tenanttables.ForeignKey
 	var childID, parentID int64
 	var columns, parentColumns string
-	err = sqlrows.ForEach(ctx, db, selectForeignKeys, []any{p.schemas}, []any{&childID, &parentID, &columns, &parentColumns}, func() {
-		child, parent := tables[childID], tables[parentID]
-		if child == nil || parent == nil {
-			return
-		}
-		key := tenanttables.ForeignKey{
-			Table: child.name, Columns: strings.Split(columns, "\n"), TenantColumn: child.tenantColumn,
-			Parent: parent.name, ParentColumns: strings.Split(parentColumns, "\n"), ParentTenantColumn: parent.tenantColumn,
-		}
-		if gap := key.Gap(); gap != "" {
-			gaps = append(gaps, gap)
+	var setsNull bool
+	err := sqlrows.ForEach(ctx, db, selectForeignKeys, []any{p.schemas}, []any{&childID, &parentID, &columns, &parentColumns, &setsNull}, func() {
+		if child, parent := tables[childID], tables[parentID]; child != nil && parent != nil {
+			keys = append(keys, tenanttables.ForeignKey{
+				Table: child.name, Columns: strings.Split(columns, "\n"), TenantColumn: child.tenantColumn, SetsNull: setsNull,
+				Parent: parent.name, ParentColumns: strings.Split(parentColumns, "\n"), ParentTenantColumn: parent.tenantColumn,
+			})
 		}
 	})
-	return gaps, err
+	return keys, err
 }

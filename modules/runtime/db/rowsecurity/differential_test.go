@@ -108,8 +108,7 @@ func generate(random *rand.Rand, template string) string {
 // openBilling opens the schema with a portable module's rules.
 func openBilling(t *testing.T, p moduledb.Params) *sql.DB {
 	t.Helper()
-	forSQLite := strings.ReplaceAll(billingSchema, " WITH (security_invoker)", "")
-	p = withTenants(p, "-- +holon portable\n"+forSQLite+triggersOnSQLite)
+	p = withTenants(p, "-- +holon portable\n"+billingSchema+triggersOnSQLite)
 	p.Migrations.(fstest.MapFS)["postgres/1_step.sql"] = storagetest.Migration(billingSchema + triggersOnPostgres)
 	return open(t, p)
 }

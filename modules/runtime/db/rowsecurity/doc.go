@@ -3,7 +3,8 @@
 //
 //   - SQLite cannot store a policy. So [ForSQLite] removes the policies from the migrations (migrations.go), and [Declarations] learn from the same
 //     files which policy each table has at their end (policy.go).
-//   - [ReadSchema] compares those declarations with the file, and finds what the start must refuse (schema.go).
+//   - [ReadSchema] compares those declarations with the file, and finds what the start must refuse (schema.go, keys.go). The file keeps a
+//     copy for the release before (saved.go).
 //   - An [Enforcer] wraps SQLite's driver (driver.go). In a tenant's statement, it replaces each table that is read with a subquery of the
 //     tenant's rows, and adds the filter to the table that is changed (rewrite.go and target.go, with reference.go and rowid.go). It
 //     refuses changes of the schema, which it reads only once (statement.go).
@@ -11,6 +12,6 @@
 //     place of the originals (triggers.go).
 //   - The new SQL calls functions that know the tenant of the running statement (functions.go, handle.go).
 //
-// Nothing of this is stored, except a column's default that calls current_setting. So migrations, copies and other programs see all rows.
+// No filter is stored in the file, so migrations, copies and other programs see all rows.
 // SQLite merges each subquery into its statement, so the plan is that of a hand-written filter.
 package rowsecurity

@@ -28,6 +28,9 @@ func NewEnforcer(name tenancy.Name) *Enforcer { return &Enforcer{name: name} }
 // Activate begins to enforce the policies. writer must be the only connection so far, and stay the only one that writes. It must keep its
 // temporary triggers, whose names have holon's prefix.
 func (e *Enforcer) Activate(ctx context.Context, s *Schema, writer *sql.Conn) error {
+	if err := s.save(ctx, writer); err != nil {
+		return err
+	}
 	if _, err := writer.ExecContext(ctx, s.temporaryTriggers()); err != nil {
 		return fmt.Errorf("create the triggers that enforce the policies: %w", err)
 	}

@@ -24,6 +24,6 @@ func FuzzRewrite(f *testing.F) {
 		}
 		s.declared.Follow(sql)
 		_, _ = s.declared.conditionOf("t") // most texts declare nothing that can be enforced
-		statementForSQLite(sql)
+		_, _ = statementForSQLite(sql)     // its errors are refusals
 	})
 }

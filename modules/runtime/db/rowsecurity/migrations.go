@@ -1,6 +1,7 @@
 package rowsecurity
 
 import (
+	"errors"
 	"io/fs"
 	"strings"
 
@@ -18,7 +19,11 @@ func ForSQLite(migrations fs.FS) fs.FS {
 		var rewritten strings.Builder
 		for _, statement := range sqlscan.Statements(portable.UpSection(text)) {
 			at := indexOfStatement(text, statement)
-			rewritten.WriteString(text[:at] + statementForSQLite(statement))
+			forSQLite, err := statementForSQLite(statement)
+			if err != nil {
+				return "", err
+			}
+			rewritten.WriteString(text[:at] + forSQLite)
 			text = text[at+len(statement):]
 		}
 		return rewritten.String() + text, nil
@@ -35,19 +40,24 @@ func indexOfStatement(text, statement string) int {
 	return strings.Index(text, statement)
 }
 
-func statementForSQLite(sql string) string {
+func statementForSQLite(sql string) (string, error) {
 	statement, trail := sqltree.Parse(sql)
+	words := sqlscan.WordsOf(sql)
 	switch {
-	case onlySetsUpRowSecurity(statement):
+	case onlySetsUpRowSecurity(statement, words):
 		statement.Replace("SELECT 1")
-	case statement.At(0).Is("CREATE", "ALTER") && statement.At(1).Is("TABLE"):
+	case words.Begins("CREATE VIEW") && words.Until("as").Has("WITH ( security_invoker"):
+		head, _ := statement.Cut("AS")
+		head.From(head.Index("WITH")).Replace("")
+	case words.Begins("CREATE TABLE"):
 		rewriteDefaults(statement)
+	case words.Begins("ALTER TABLE") && words.Has(tenanttables.SettingFunction): // it would pass its tests, and fail on a table with rows
+		return "", errors.New("SQLite cannot add a column whose default reads the tenant: build the table anew, or leave the default out")
 	}
-	return statement.String() + trail
+	return statement.String() + trail, nil
 }
 
-func onlySetsUpRowSecurity(statement sqltree.Nodes) bool {
-	words := sqlscan.WordsOf(statement.String())
+func onlySetsUpRowSecurity(statement sqltree.Nodes, words sqlscan.Words) bool {
 	switch {
 	case words.Begins("ALTER VIEW"):
 		return words.Has("SET ( security_invoker")

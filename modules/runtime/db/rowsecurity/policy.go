@@ -1,6 +1,7 @@
 package rowsecurity
 
 import (
+	"errors"
 	"fmt"
 	"holon/modules/runtime/db/portable"
 	"maps"
@@ -18,6 +19,8 @@ type Declarations struct {
 	Tenant tenancy.Name
 	// IsShared reports whether a table without a policy belongs to no tenant.
 	IsShared func(table string) bool
+	// Later is nil unless a later release has migrated the file. It then has the result of [ReadSaved], which overrides the rest.
+	Later Saved
 	// policies has the policies of each table by their names.
 	policies map[string]map[string]*policy
 }
@@ -102,6 +105,15 @@ func (d *Declarations) followRename(table string, rest sqltree.Nodes) {
 	}
 }
 
+// policyOf returns the condition of a table, or nil. isShared is true if the table needs none.
+func (d *Declarations) policyOf(table string) (c *tenanttables.Condition, isShared bool, err error) {
+	if later, isSaved := d.Later[table]; isSaved {
+		return later, later == nil, nil
+	}
+	c, err = d.conditionOf(table)
+	return c, c == nil && err == nil && d.IsShared(table), err
+}
+
 // conditionOf returns the one condition of a table's policies. It is nil if the table has no policy. The error says why SQLite cannot
 // enforce them.
 func (d *Declarations) conditionOf(table string) (found *tenanttables.Condition, err error) {
@@ -111,21 +123,23 @@ func (d *Declarations) conditionOf(table string) (found *tenanttables.Condition,
 		switch {
 		case p.isLimited:
 			return nil, d.unenforceable(table, name, "it is restrictive, or only for some commands or roles")
-		case p.using == nil || !d.isEnforceable(*p.using):
+		case p.using == nil || !isEnforceable(*p.using):
 			return nil, d.unenforceable(table, name, "it is more than a comparison of a text, uuid or integer column with the tenant")
+		case !p.using.IsTrue && p.using.Setting.Name != tenanttables.SettingOf(d.Tenant):
+			return nil, d.unenforceable(table, name, "it reads the setting "+p.using.Setting.Name)
 		case p.check != nil && *p.check != *p.using:
 			return nil, d.unenforceable(table, name, "its WITH CHECK differs from its USING")
 		case found != nil && *found != *p.using:
-			return nil, d.unenforceable(table, name, "it differs from another policy of the table")
+			return nil, errors.New(tenanttables.OverlapGap(table))
 		}
 		found = p.using
 	}
 	return found, nil
 }
 
-func (d *Declarations) isEnforceable(c tenanttables.Condition) bool {
+func isEnforceable(c tenanttables.Condition) bool {
 	hasKnownType := isText(c.Setting) || slices.Contains(otherTypes, c.Setting.Type)
-	return c.IsTrue || c.Setting.Name == tenanttables.SettingOf(d.Tenant) && hasKnownType
+	return c.IsTrue || c.Column != "" && hasKnownType
 }
 
 func (d *Declarations) unenforceable(table, policy, reason string) error {

@@ -13,8 +13,7 @@ import (
 type rewriter struct {
 	schema *Schema
 	// views has the views whose definitions enclose the statement.
-	views  []string
-	rowids rowidUse
+	views []string
 	usage
 }
 
@@ -41,8 +40,7 @@ func (u *usage) refuse(format string, args ...any) {
 // rewrite edits a statement, or a part of one without a target.
 func (s *Schema) rewrite(statement sqltree.Nodes, views ...string) usage {
 	r := rewriter{schema: s, views: views}
-	r.rowids.find(statement)
-	r.filterReads(statement, nil, false)
+	r.filterReads(statement, scope{rowids: rowidsIn(statement)}, false)
 	r.filterTarget(statement)
 	return r.usage
 }
@@ -50,28 +48,37 @@ func (s *Schema) rewrite(statement sqltree.Nodes, views ...string) usage {
 // endsOfFrom are the keywords after which a comma no longer separates tables. SQLite takes none of them for a name.
 var endsOfFrom = []string{"WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "SELECT", "VALUES", "RETURNING", "SET"}
 
-// filterReads replaces each table that ns reads. ctes names the common table expressions that hide tables here. isFrom is true if ns begins
-// with a table.
-func (r *rewriter) filterReads(ns sqltree.Nodes, ctes []string, isFrom bool) {
-	outerCTEs := ctes
+// scope is what the tables of one query must know about it.
+type scope struct {
+	// ctes names the common table expressions that hide tables.
+	ctes   []string
+	rowids *rowidUse
+}
+
+// filterReads replaces each table that ns reads. isFrom is true if ns begins with a table.
+func (r *rewriter) filterReads(ns sqltree.Nodes, in scope, isFrom bool) {
+	if ns.IsQuery() {
+		in.rowids = rowidsIn(ns)
+	}
+	outerCTEs := in.ctes
 	for i, n := range ns {
 		previous := ns.At(i - 1)
 		beginsTable := isFrom && (i == 0 || previous.Is("FROM", "JOIN", ",") && !ns.At(i-2).Is("DISTINCT"))
 		beginsUpsert := previous.Is("ON") && n.Is("CONFLICT") && ns.At(i+1).Is("(", "DO")
 		switch {
 		case n.Is("(", "CASE"):
-			r.filterReads(n.Inner, ctes, beginsTable && !n.Inner.IsQuery())
+			r.filterReads(n.Inner, in, beginsTable && !n.Inner.IsQuery())
 		case beginsTable, previous.Is("IN"):
-			r.filterTable(ns[i:], ctes, beginsTable)
+			r.filterTable(ns[i:], in, beginsTable)
 		case n.Is("FROM"):
 			isFrom = isFrom || !previous.Is("DISTINCT", "DELETE")
 		case n.Is("WITH"):
-			ctes = slices.Concat(ctes, namesOfCTEs(ns[i+1:]))
+			in.ctes = slices.Concat(in.ctes, namesOfCTEs(ns[i+1:]))
 			if i == 0 {
-				outerCTEs = ctes
+				outerCTEs = in.ctes
 			}
 		case n.Is("RETURNING"), beginsUpsert: // the WITH of an INSERT's query ends here
-			ctes = outerCTEs
+			in.ctes = outerCTEs
 			isFrom = false
 		case n.Is(endsOfFrom...):
 			isFrom = false
@@ -89,12 +96,12 @@ func namesOfCTEs(ns sqltree.Nodes) []string {
 }
 
 // filterTable replaces the table or view at the start of ns. One that follows IN takes no alias.
-func (r *rewriter) filterTable(ns sqltree.Nodes, ctes []string, takesAlias bool) {
+func (r *rewriter) filterTable(ns sqltree.Nodes, in scope, takesAlias bool) {
 	ref := parseReference(ns)
-	if ref.qualifier == "" && slices.Contains(ctes, ref.name) {
+	if ref.qualifier == "" && slices.Contains(in.ctes, ref.name) {
 		return
 	}
-	query := cmp.Or(r.queryOfTable(ref), r.queryOfView(ref.name))
+	query := cmp.Or(r.queryOfTable(ref, in.rowids), r.queryOfView(ref.name))
 	switch {
 	case query == "" && len(r.views) > 0 && ref.qualifier == "" && !ns.At(1).Is("("): // the enclosing statement may have a WITH of that name
 		ref.nodes.Replace("main." + sqlconn.QuoteName(ref.name))
@@ -123,14 +130,14 @@ func (r *rewriter) use(name string) *table {
 }
 
 // queryOfTable returns a query of the tenant's rows, or "" if the table needs no filter.
-func (r *rewriter) queryOfTable(ref reference) string {
+func (r *rewriter) queryOfTable(ref reference, use *rowidUse) string {
 	t := r.use(ref.name)
 	if t == nil {
 		return ""
 	}
-	rowids := r.rowids.columnsFor(t, ref.rowName())
-	if rowids != "" && r.rowids.usesAllColumns {
-		r.refuse("SQLite cannot enforce the policy of the table %s in a statement that has both its rowid and *: name the columns", t.name)
+	rowids := use.columnsFor(t, ref.rowName())
+	if rowids != "" && use.usesAllColumns {
+		r.refuse("SQLite cannot enforce the policy of the table %s in a query that has both its rowid and *: name the columns", t.name)
 	}
 	database, name := sqlconn.QuoteName(cmp.Or(ref.qualifier, "main")), sqlconn.QuoteName(t.name)
 	return fmt.Sprintf("SELECT *%s FROM %s.%s%s WHERE %s", rowids, database, name, ref.cutIndexHint(), t.filter(name))

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlrows"
 	"holon/modules/runtime/db/sqlscan"
+	"holon/modules/runtime/db/sqltree"
 	"holon/modules/runtime/db/tenanttables"
 )
 
@@ -19,6 +19,8 @@ type Schema struct {
 	declared Declarations
 	// protected has the tables that are not shared.
 	protected map[string]*table
+	// saved has the declaration of each table that has a valid one.
+	saved Saved
 	// views has the SQL that has created each view.
 	views    map[string]string
 	triggers []trigger
@@ -56,7 +58,7 @@ func (t *table) filter(name string) string {
 
 // ReadSchema reads a file whose migrations have run.
 func ReadSchema(ctx context.Context, db sqlrows.Querier, declared Declarations) (*Schema, error) {
-	s := &Schema{declared: declared, protected: make(map[string]*table), views: make(map[string]string)}
+	s := &Schema{declared: declared, protected: make(map[string]*table), saved: Saved{}, views: make(map[string]string)}
 	if err := s.readObjects(ctx, db); err != nil {
 		return nil, fmt.Errorf("read the tables of the tenants: %w", err)
 	}
@@ -69,12 +71,6 @@ func ReadSchema(ctx context.Context, db sqlrows.Querier, declared Declarations) 
 
 // Gaps describes each way in which a tenant could reach the rows of another, and each policy that cannot be enforced.
 func (s *Schema) Gaps() []string { return s.gaps }
-
-// Undeclared returns the tables that neither have a policy nor are shared.
-func (s *Schema) Undeclared() []string {
-	hasPolicy := func(name string) bool { return len(s.declared.policies[name]) > 0 }
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.protected)), hasPolicy)
-}
 
 // selectObjects leaves out SQLite's own tables, and those in which a virtual table keeps its data. An object's columns are separated by
 // line breaks.
@@ -93,68 +89,51 @@ func (s *Schema) readObjects(ctx context.Context, db sqlrows.Querier) error {
 		case "trigger":
 			s.triggers = append(s.triggers, trigger{name: name, definition: definition})
 		default:
-			s.addTable(&table{name: name, columns: strings.Split(columns, "\n"), hasRowid: hasRowid}, sqlscan.WordsOf(definition))
+			s.addTable(&table{name: name, columns: strings.Split(columns, "\n"), hasRowid: hasRowid}, definition)
 		}
 	})
 }
 
-func (s *Schema) addTable(t *table, definition sqlscan.Words) {
-	policy, err := s.declared.conditionOf(t.name)
+func (s *Schema) addTable(t *table, definition string) {
+	policy, isShared, err := s.declared.policyOf(t.name)
+	if err == nil && policy != nil && !policy.IsTrue {
+		err = t.checkMayHave(policy.Column, definition)
+	}
 	switch {
 	case err != nil:
 		s.gaps = append(s.gaps, err.Error())
-	case policy == nil && s.declared.IsShared(t.name):
-		return
-	case policy == nil, policy.IsTrue:
+	case isShared, policy != nil:
 		t.policy = policy
-	case definition.Begins("CREATE VIRTUAL"):
-		s.addGap("SQLite cannot enforce a policy on the virtual table %s: declare it with modules.SharedTables, and join it with a table "+
-			"that has the policy", t.name)
-	case !slices.Contains(t.columns, policy.Column):
-		s.addGap("the policy of the table %s names the column %s, which is missing or generated", t.name, policy.Column)
-	default:
-		t.policy = policy
-		if definition.Has("ON CONFLICT REPLACE") {
-			s.addGap("the table %s has ON CONFLICT REPLACE, which deletes rows without a policy: use an upsert in its place", t.name)
-		}
+		s.saved[t.name] = policy
+	case s.declared.Later == nil: // otherwise the later release has not saved its declarations, and only work for all may use the table
+		s.gaps = append(s.gaps, tenanttables.UndeclaredGap(s.declared.Tenant, t.name))
 	}
-	s.protected[t.name] = t
+	if !isShared {
+		s.protected[t.name] = t
+	}
 }
 
-func (s *Schema) addGap(format string, args ...any) {
-	s.gaps = append(s.gaps, fmt.Sprintf(format, args...))
+// checkMayHave returns an error if a filter on a column would not keep the tenants of t apart.
+func (t *table) checkMayHave(tenantColumn, definition string) error {
+	words := sqlscan.WordsOf(definition)
+	switch {
+	case words.Begins("CREATE VIRTUAL"):
+		return fmt.Errorf("SQLite cannot enforce a policy on the virtual table %s: declare it with modules.SharedTables, and join it with a table "+
+			"that has the policy", t.name)
+	case !slices.Contains(t.columns, tenantColumn):
+		return fmt.Errorf("the policy of the table %s names the column %s, which is missing or generated", t.name, tenantColumn)
+	case words.Has("ON CONFLICT REPLACE"):
+		return fmt.Errorf("the table %s has ON CONFLICT REPLACE, which deletes rows without a policy: use an upsert in its place", t.name)
+	case hasCollation(tenantColumn, definition):
+		return fmt.Errorf("the column %s of the table %s has a collation, under which two tenants could be equal: remove it", tenantColumn, t.name)
+	}
+	return nil
 }
 
-// selectUniqueKeys yields the columns of each key. A primary key that is the rowid has no index.
-const selectUniqueKeys = `SELECT lower(t.name), coalesce(group_concat(lower(c.name), char(10)), '')
-		FROM sqlite_schema t, pragma_index_list(t.name) i, pragma_index_info(i.name) c WHERE t.type = 'table' AND i."unique" GROUP BY t.name, i.name
-	UNION ALL SELECT lower(t.name), group_concat(lower(c.name), char(10))
-		FROM pragma_table_list t, pragma_table_info(t.name) c WHERE t.schema = 'main' AND t.type = 'table' AND c.pk GROUP BY t.name`
-
-func (s *Schema) readUniqueKeys(ctx context.Context, db sqlrows.Querier) error {
-	var name, columns string
-	return sqlrows.ForEach(ctx, db, selectUniqueKeys, nil, []any{&name, &columns}, func() {
-		t := s.protected[name]
-		if t.tenantColumn() != "" && !slices.Contains(strings.Split(columns, "\n"), t.tenantColumn()) {
-			t.hasCommonKey = true
-		}
-	})
-}
-
-// selectForeignKeys yields the columns of each key, and those that they refer to. A key that names none refers to the primary key.
-const selectForeignKeys = `SELECT lower(t.name), lower(k."table"), group_concat(lower(k."from"), char(10) ORDER BY k.seq),
-		group_concat(lower(coalesce(k."to", (SELECT name FROM pragma_table_info(k."table") WHERE pk = k.seq + 1), '')), char(10) ORDER BY k.seq)
-	FROM sqlite_schema t, pragma_foreign_key_list(t.name) k WHERE t.type = 'table' GROUP BY t.name, k.id`
-
-func (s *Schema) readForeignKeys(ctx context.Context, db sqlrows.Querier) error {
-	var child, parent, columns, parentColumns string
-	return sqlrows.ForEach(ctx, db, selectForeignKeys, nil, []any{&child, &parent, &columns, &parentColumns}, func() {
-		key := tenanttables.ForeignKey{
-			Table: child, Columns: strings.Split(columns, "\n"), TenantColumn: s.protected[child].tenantColumn(),
-			Parent: parent, ParentColumns: strings.Split(parentColumns, "\n"), ParentTenantColumn: s.protected[parent].tenantColumn(),
-		}
-		if gap := key.Gap(); gap != "" {
-			s.gaps = append(s.gaps, gap)
-		}
+func hasCollation(column, definition string) bool {
+	statement, _ := sqltree.Parse(definition)
+	return slices.ContainsFunc(statement.At(statement.Index("(")).Inner.Split(","), func(item sqltree.Nodes) bool {
+		_, collation := item.Cut("COLLATE")
+		return item.NameAt(0) == column && len(collation) > 0 && collation.NameAt(0) != "binary"
 	})
 }

@@ -14,24 +14,44 @@ var invoices = `CREATE TABLE invoices (id bigint PRIMARY KEY, tenant text NOT NU
 func TestStartNamesTablesAndKeys(t *testing.T) {
 	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
 		_, _, err := tryOpen(t, withTenants(p, invoices+`
-			CREATE TABLE plans (tenant text, invoice bigint REFERENCES invoices, FOREIGN KEY (tenant, invoice) REFERENCES invoices (tenant, id));
+			CREATE TABLE plans (tenant text, invoice bigint, other bigint REFERENCES invoices, FOREIGN KEY (tenant, invoice) REFERENCES invoices (tenant, id));
+			CREATE TABLE tasks (tenant text, invoice bigint, FOREIGN KEY (tenant, invoice) REFERENCES invoices (tenant, id) ON DELETE SET NULL);
+			CREATE TABLE notes (tenant text);
+			CREATE POLICY all_rows ON notes USING (true);
 			CREATE TABLE contacts (org_id text);
 			CREATE TABLE named (tenant text);
 			CREATE TABLE payments (tenant text, invoice bigint REFERENCES invoices ON DELETE CASCADE);
 			CREATE TABLE refunds (tenant text, payer text, invoice bigint, FOREIGN KEY (invoice, payer) REFERENCES invoices (id, tenant));
 			CREATE TABLE lines (tenant text, invoice bigint, FOREIGN KEY (tenant, invoice) REFERENCES invoices (tenant, id));
-		`+policyOn("payments")+policyOn("refunds")+policyOn("lines")))
+		`+policyOn("payments")+policyOn("refunds")+policyOn("lines")+policyOn("tasks")+policyOn("notes")))
 		for _, gap := range []string{
 			"nothing says whose rows the table contacts has",
 			"nothing says whose rows the table named has",
-			"key (invoice) of the table payments can refer to another tenant's row: replace it with FOREIGN KEY (tenant, invoice) REFERENCES invoices (tenant, id)",
-			"key (invoice, payer) of the table refunds can refer to another tenant's row: replace it with FOREIGN KEY (invoice, tenant)",
-			"key (invoice) of the table plans",
+			"key (invoice) of the table payments can refer to another tenant's row: make it FOREIGN KEY (tenant, invoice) REFERENCES invoices (tenant, id)",
+			"key (invoice, payer) of the table refunds can refer to another tenant's row: make it FOREIGN KEY (invoice, tenant)",
+			"key (other) of the table plans",
+			"of the table tasks would set the tenant's column to NULL",
+			"the table notes has permissive policies that differ",
 		} {
 			require.ErrorContains(t, err, gap)
 		}
 		require.NotContains(t, err.Error(), "lines")
-		require.NotContains(t, err.Error(), "(tenant, invoice) of")
+		require.NotContains(t, err.Error(), "(tenant, invoice) of the table plans")
+	})
+}
+
+// TestOptionalReference has the two keys that the refusal of SET NULL asks for.
+func TestOptionalReference(t *testing.T) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
+		db := open(t, withTenants(p, invoices+`CREATE TABLE tasks (tenant text NOT NULL, invoice bigint,
+			FOREIGN KEY (tenant, invoice) REFERENCES invoices (tenant, id) DEFERRABLE INITIALLY DEFERRED,
+			FOREIGN KEY (invoice) REFERENCES invoices ON DELETE SET NULL);
+			CREATE VIEW open_tasks WITH (security_invoker = true) AS SELECT * FROM tasks;`+policyOn("tasks")))
+		asA := storagetest.As(t, "a")
+		require.NoError(t, storagetest.TryAll(asA, db, `INSERT INTO invoices VALUES (1, 'a')`, `INSERT INTO tasks VALUES ('a', 1)`))
+		require.Error(t, storagetest.TryAll(storagetest.As(t, "b"), db, `INSERT INTO tasks VALUES ('b', 1)`))
+		require.NoError(t, storagetest.TryAll(asA, db, `DELETE FROM invoices`))
+		require.Equal(t, []string{"a|"}, mustRead(t, asA, db, `SELECT * FROM open_tasks`))
 	})
 }
 
@@ -74,13 +94,15 @@ func TestStartRefusesWhatSQLiteCannotEnforce(t *testing.T) {
 		`ALTER POLICY own_rows ON invoices USING (` + own + ` OR id = 1)`:                                   "policy own_rows of the table invoices, because it is more than a comparison",
 		`ALTER POLICY own_rows ON invoices USING (id = 1 OR ` + own + `)`:                                   "more than a comparison",
 		`ALTER POLICY own_rows ON invoices USING (` + own + `::text || 'x')`:                                "more than a comparison",
-		`ALTER POLICY own_rows ON invoices USING (tenant = current_setting('app.user'))`:                    "more than a comparison",
+		`ALTER POLICY own_rows ON invoices USING (tenant = current_setting('app.user'))`:                    "it reads the setting app.user",
 		`ALTER POLICY own_rows ON invoices WITH CHECK (true)`:                                               "its WITH CHECK differs",
 		`CREATE POLICY readers ON invoices FOR SELECT USING (true)`:                                         "only for some commands or roles",
-		`CREATE POLICY public_rows ON invoices USING (true)`:                                                "differs from another policy",
+		`CREATE POLICY public_rows ON invoices USING (true)`:                                                "has permissive policies that differ",
 		`DROP TABLE invoices; CREATE TABLE invoices (tenant text)`:                                          "whose rows the table invoices has",
 		`CREATE TABLE tags (name text);` + policyOn("tags"):                                                 "names the column tenant, which is missing",
 		`CREATE TABLE tags (tenant, name UNIQUE ON CONFLICT REPLACE);` + policyOn("tags"):                   "the table tags has ON CONFLICT REPLACE",
+		`CREATE TABLE tags (tenant text COLLATE NOCASE);` + policyOn("tags"):                                "the column tenant of the table tags has a collation",
+		`ALTER TABLE invoices ADD org text DEFAULT current_setting('app.tenant')`:                           "build the table anew",
 		`CREATE VIRTUAL TABLE search USING fts5 (tenant, body);` + policyOn("search"):                       "a policy on the virtual table search",
 		`CREATE TRIGGER t AFTER DELETE ON invoices BEGIN REPLACE INTO invoices VALUES (1, OLD.tenant); END`: "in the trigger t, REPLACE could delete",
 	} {
@@ -99,4 +121,20 @@ func TestReleaseBeforeStartsAgain(t *testing.T) {
 		before.SharedTables = nil
 		require.Empty(t, mustRead(t, storagetest.As(t, "a"), open(t, before), `SELECT * FROM invoices`))
 	})
+}
+
+// TestReleaseBeforeKeepsLaterPolicies goes back from a release whose trigger uses its new tables.
+func TestReleaseBeforeKeepsLaterPolicies(t *testing.T) {
+	t.Parallel()
+	p := storagetest.Params(t.TempDir())
+	later, _, err := tryOpen(t, withTenants(p, invoices, `CREATE TABLE plans (fee bigint); INSERT INTO plans VALUES (5);
+		CREATE TABLE fees (tenant text, cents bigint); INSERT INTO fees VALUES ('a', 0), ('b', 0);
+		CREATE TRIGGER charge AFTER INSERT ON invoices BEGIN UPDATE fees SET cents = cents + (SELECT fee FROM plans); END;`+policyOn("fees")))
+	require.NoError(t, err)
+	require.NoError(t, later.Close(t.Context()))
+	before := withTenants(p, invoices)
+	before.SharedTables = nil
+	db := open(t, before)
+	require.NoError(t, storagetest.TryAll(storagetest.As(t, "a"), db, `INSERT INTO invoices VALUES (1, 'a')`))
+	require.Equal(t, []string{"a|5", "b|0"}, mustRead(t, storagetest.Tenant.All(t.Context()), db, `SELECT * FROM fees ORDER BY 1`))
 }

@@ -1,7 +1,9 @@
 package rowsecurity
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 
 	"holon/modules/runtime/db/sqltree"
 	"holon/transport/runtime/tenancy"
@@ -19,6 +21,9 @@ type statement struct {
 func (s *Schema) read(sql string) statement {
 	st := statement{original: sql, filtered: sql}
 	script, trail := sqltree.Parse(sql)
+	if script.Has(")") || strings.ContainsRune(sql, 0) { // either would cut a filter off from its statement
+		st.refusalForAll = errors.New(`the statement has a NUL character, or a ")" without its "("`)
+	}
 	for _, part := range script.Split(";") {
 		if part[0].Is("CREATE", "ALTER", "DROP") {
 			st.checkDefinition(s, part)

@@ -57,6 +57,10 @@ func TestSQLiteSyntax(t *testing.T) {
 		`SELECT count(*) FROM plans p LEFT JOIN members ON p.name IS NOT DISTINCT FROM members.tenant, notes`,
 		`SELECT count(*) OVER w FROM notes WINDOW w AS (), v AS ()`,
 		`SELECT with, notes FROM (SELECT 1 AS with, 2 AS notes, 1 AS conflict) JOIN members ON conflict = 1, notes`,
+		"\uFEFFUPDATE notes SET changes = 7",
+		`SELECT body AS [customer's], 1 AS [a--b], e'\' FROM (SELECT *, 1 AS e FROM notes), members`,
+		`/* serves /notes/* */ SELECT tenant FROM notes WHERE body <> '*/5'`,
+		`SELECT * FROM notes WHERE id IN (SELECT rowid FROM members)`,
 		`SELECT rowid, n._rowid_, body FROM notes n`,
 		`WITH notes AS (SELECT 1) SELECT * FROM notes, main.notes m, bodies`,
 		`WITH own AS (SELECT 1) SELECT * FROM bodies`,
@@ -104,6 +108,9 @@ func TestRefusedStatements(t *testing.T) {
 	} {
 		require.ErrorContains(t, storagetest.TryAll(asA, db, statement), reason, statement)
 		require.NoError(t, storagetest.TryAll(all, db, statement), statement)
+	}
+	for _, statement := range []string{`DELETE FROM notes WHERE id = 99) OR (1`, "DELETE FROM notes \x00 x"} {
+		require.ErrorContains(t, storagetest.TryAll(asA, db, statement), `a NUL character, or a ")" without`)
 	}
 	require.ErrorContains(t, storagetest.TryAll(asA, db, `DELETE FROM bodies`), "DELETE of the view bodies")
 	for _, statement := range []string{

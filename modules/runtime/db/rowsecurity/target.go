@@ -17,7 +17,7 @@ func (r *rewriter) filterTarget(statement sqltree.Nodes) {
 	ref := parseReference(rest)
 	t := r.use(ref.name)
 	if replaces {
-		r.checkReplace(ref.name, t)
+		r.checkReplace(statement, ref.name, t)
 	}
 	isInsert := verb.Is("INSERT", "REPLACE")
 	switch {
@@ -86,10 +86,10 @@ func refuseUnless(condition, table string) string {
 
 // checkReplace refuses a REPLACE that might delete the row of another tenant, because no trigger would notice. SQLite also applies it to the
 // statements of the target's triggers. t is nil if the target needs no filter.
-func (r *rewriter) checkReplace(target string, t *table) {
+func (r *rewriter) checkReplace(statement sqltree.Nodes, target string, t *table) {
 	isOnTarget := func(tr trigger) bool { return tr.table == target }
 	switch {
-	case t != nil && (t.hasCommonKey || r.rowids.columnsFor(t, target) != ""):
+	case t != nil && (t.hasCommonKey || rowidsIn(statement).columnsFor(t, target) != ""):
 		r.refuse("REPLACE could delete another tenant's row of the table %s, because one of its keys lacks the tenant: "+
 			"use ON CONFLICT … DO UPDATE", target)
 	case r.schema.triggersUseProtected && slices.ContainsFunc(r.schema.triggers, isOnTarget):

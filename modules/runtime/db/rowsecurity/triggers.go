@@ -56,7 +56,7 @@ func (s *Schema) checkTriggers() {
 	}
 	for _, t := range s.triggers { // checkReplace needs the results above
 		if used := s.rewriteTrigger(t.parse()); used.refusal != nil && !used.lacksPolicy {
-			s.addGap("in the trigger %s, %v", t.name, used.refusal)
+			s.gaps = append(s.gaps, fmt.Sprintf("in the trigger %s, %v", t.name, used.refusal))
 		}
 	}
 }

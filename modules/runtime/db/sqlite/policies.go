@@ -12,12 +12,19 @@ import (
 
 // readPolicies reads the schema of a module with tenants, and describes where its policies would not keep them apart.
 func readPolicies(ctx context.Context, db sqlrows.Querier, migrations *migrate.Set) (_ *rowsecurity.Schema, gaps string, err error) {
-	schema, err := rowsecurity.ReadSchema(ctx, db, migrations.TenantDeclarations())
+	declared := migrations.TenantDeclarations()
+	isOlder, err := migrations.IsOlderThanData(ctx, db, "")
+	if err == nil && isOlder {
+		declared.Later, err = rowsecurity.ReadSaved(ctx, db)
+	}
 	if err != nil {
 		return nil, "", err
 	}
-	undeclared, err := migrations.UndeclaredGaps(ctx, db, "", schema.Undeclared())
-	return schema, strings.Join(append(undeclared, schema.Gaps()...), "; "), err
+	schema, err := rowsecurity.ReadSchema(ctx, db, declared)
+	if err != nil {
+		return nil, "", err
+	}
+	return schema, strings.Join(schema.Gaps(), "; "), nil
 }
 
 // enforcePolicies makes all later statements of a module with tenants run as their tenant. It must follow newWriter, because a change of

@@ -58,10 +58,15 @@ func LastArgumentIsTrue(text string) bool {
 }
 
 // Tokens yields the words, parameters, quoted texts and symbols of SQL, with their byte offsets. It omits spaces and comments.
-func Tokens(text string) iter.Seq2[int, string] {
+func Tokens(text string) iter.Seq2[int, string] { return tokens(text, nextToken) }
+
+// SQLiteTokens is like [Tokens], but splits the text where SQLite does. So nothing that SQLite runs can pass for a string or a comment.
+func SQLiteTokens(text string) iter.Seq2[int, string] { return tokens(text, nextSQLiteToken) }
+
+func tokens(text string, next func(string) (length int, significant bool)) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		for at := 0; at < len(text); {
-			n, significant := nextToken(text[at:])
+			n, significant := next(text[at:])
 			if significant && !yield(at, text[at:at+n]) {
 				return
 			}
@@ -73,19 +78,8 @@ func Tokens(text string) iter.Seq2[int, string] {
 // nextToken returns the length of the first token of s. significant is false for a space or a comment. An unterminated string or
 // comment extends to the end of s.
 func nextToken(s string) (length int, significant bool) {
-	through := func(from int, end string) int {
-		if at := strings.Index(s[from:], end); at >= 0 {
-			return from + at + len(end)
-		}
-		return len(s)
-	}
-	while := func(is func(byte) bool) int {
-		length := 1
-		for length < len(s) && is(s[length]) {
-			length++
-		}
-		return length
-	}
+	through := func(from int, end string) int { return lengthThrough(s, from, end) }
+	while := func(is func(byte) bool) int { return lengthWhile(s, is) }
 	switch c := s[0]; {
 	case c <= ' ':
 		return 1, false
@@ -110,9 +104,45 @@ func nextToken(s string) (length int, significant bool) {
 		}
 		return length, true
 	case isWordByte(c):
-		return while(func(c byte) bool { return isWordByte(c) || c == '$' }), true
+		return while(isNameByte), true
 	}
 	return 1, true
+}
+
+// nextSQLiteToken is like nextToken. SQLite has names in brackets, and takes a byte order mark for a space. Its comments do not nest, and it
+// has only one kind of string.
+func nextSQLiteToken(s string) (length int, significant bool) {
+	const byteOrderMark = "\uFEFF"
+	switch {
+	case strings.HasPrefix(s, byteOrderMark):
+		return len(byteOrderMark), false
+	case strings.HasPrefix(s, "/*"):
+		return lengthThrough(s, 2, "*/"), false
+	case s[0] == '[':
+		return lengthThrough(s, 1, "]"), true
+	case s[0]|0x20 == 'e' && strings.HasPrefix(s[1:], "'"):
+		return 1, true
+	case s[0] == '$':
+		return lengthWhile(s, isNameByte), true
+	}
+	return nextToken(s)
+}
+
+// lengthWhile returns the length of the first byte of s, and of those after it that pass a test.
+func lengthWhile(s string, is func(byte) bool) int {
+	length := 1
+	for length < len(s) && is(s[length]) {
+		length++
+	}
+	return length
+}
+
+// lengthThrough returns the length of s up to the end of the first occurrence of end after the offset from, or else all of it.
+func lengthThrough(s string, from int, end string) int {
+	if at := strings.Index(s[from:], end); at >= 0 {
+		return from + at + len(end)
+	}
+	return len(s)
 }
 
 // nestedCommentLength returns the length of a comment in which others may nest, as on PostgreSQL. It is 0 if they do not all end, which is
@@ -147,7 +177,8 @@ func escapeStringLength(s string) int {
 	return len(s)
 }
 
-func isDigit(c byte) bool { return '0' <= c && c <= '9' }
+func isDigit(c byte) bool    { return '0' <= c && c <= '9' }
+func isNameByte(c byte) bool { return isWordByte(c) || c == '$' }
 func isWordByte(c byte) bool {
 	return isDigit(c) || c == '_' || c >= 0x80 || 'a' <= c|0x20 && c|0x20 <= 'z'
 }

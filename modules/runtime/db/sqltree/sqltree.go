@@ -36,7 +36,7 @@ const (
 
 var (
 	// compoundPattern matches the texts that package sqlscan splits into several tokens.
-	compoundPattern = regexp.MustCompile(`^(?:` + numberPattern + `|[xX]'[^']*'|(?:` + namePattern + `\.)+(?:` + namePattern + `|\*)|[:@]\w+|\[[^\]]+\]|` +
+	compoundPattern = regexp.MustCompile(`^(?:` + numberPattern + `|[xX]'[^']*'|(?:` + namePattern + `\.)+(?:` + namePattern + `|\*)|[:@]\w+|` +
 		`->>?|\|\||[<>!=]=|<>|<<|>>)`)
 	nameStartPattern = regexp.MustCompile(`^` + namePattern)
 	namePartPattern  = regexp.MustCompile(namePattern + `|\*`)
@@ -47,7 +47,7 @@ var (
 func Parse(sql string) (statement Nodes, trail string) {
 	open := Nodes{{}}
 	var end, lastParameter int
-	for at, text := range sqlscan.Tokens(sql) {
+	for at, text := range sqlscan.SQLiteTokens(sql) {
 		if at < end {
 			continue
 		}

@@ -17,9 +17,9 @@ func SettingOf(name tenancy.Name) string { return "app." + string(name) }
 
 // Setting is an expression that reads a setting, such as current_setting('app.tenant')::uuid.
 type Setting struct {
-	Name string
+	Name string `json:"name"`
 	// Type is the type to which the text is cast, or empty.
-	Type string
+	Type string `json:"type,omitempty"`
 }
 
 // ParseSetting also accepts the usual variants: with CAST, inside a SELECT, or inside NULLIF.
@@ -56,12 +56,13 @@ func cutCast(ns sqltree.Nodes) (value sqltree.Nodes, typ string) {
 	return value, name.Words()
 }
 
-// Condition is the expression of a policy. It is empty unless that is true, or one comparison of a column with a setting.
+// Condition is the expression of a policy. It is empty unless that is true, or one comparison of a column with a setting. Its JSON is
+// a stored format.
 type Condition struct {
 	// Column is in lower case.
-	Column  string
-	Setting Setting
-	IsTrue  bool
+	Column  string  `json:"column,omitempty"`
+	Setting Setting `json:"setting,omitzero"`
+	IsTrue  bool    `json:"true,omitempty"`
 }
 
 // ParseCondition reads the expression of a policy of the given table.

@@ -12,7 +12,6 @@ import (
 	"holon/modules/runtime/db/rowsecurity"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlrows"
-	"holon/modules/runtime/db/tenanttables"
 )
 
 // IsSharedTable reports whether a table of the module's own schema needs no policy, because it is declared as shared, or is holon's.
@@ -35,24 +34,18 @@ func (s *Set) TenantDeclarations() rowsecurity.Declarations {
 	return d
 }
 
-// UndeclaredGaps returns a gap for each of the tables, which neither have a tenant's column nor are shared. It returns none if a later release
-// has migrated the data, because only that release knows whether its new tables are shared. prefix qualifies the name of a table.
-func (s *Set) UndeclaredGaps(ctx context.Context, db sqlrows.Querier, prefix string, tables []string) (gaps []string, err error) {
-	for _, table := range tables {
-		gaps = append(gaps, tenanttables.UndeclaredGap(s.Tenant, table))
-	}
+// IsOlderThanData reports whether a later release has run migrations of the module. Only that release knows whether its new tables are
+// shared. prefix qualifies the name of a table.
+func (s *Set) IsOlderThanData(ctx context.Context, db sqlrows.Querier, prefix string) (bool, error) {
 	latest := s.LatestMigrationVersions()[s.Module]
-	if gaps == nil || latest == 0 { // without migrations, there may be no table of versions
-		return gaps, nil
+	if latest == 0 { // there may be no table of versions
+		return false, nil
 	}
 	var applied int64
 	if err := db.QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+prefix+goose.DefaultTablename).Scan(&applied); err != nil {
-		return nil, fmt.Errorf("read the schema version of %s: %w", s.Module, err)
+		return false, fmt.Errorf("read the schema version of %s: %w", s.Module, err)
 	}
-	if applied > latest {
-		return nil, nil
-	}
-	return gaps, nil
+	return applied > latest, nil
 }
 
 // tenantsPart is the row of holon_needs in a database whose keys have tenants. It is for a [TenantsWatch]. A start compares the

@@ -42,7 +42,9 @@ type Finding struct {
 	// StopsOlderNodes is true if nodes of the release before fail requests once this release starts.
 	StopsOlderNodes bool `json:"stops_older_nodes,omitempty"`
 
-	kind kind
+	// isFinal is true for a refusal that the operator cannot accept, because the module would not open.
+	isFinal bool
+	kind    kind
 	// subject is a topic, an inlet, an outlet, or a method followed by " request" or " reply". paths are the fields that it no longer has
 	// in the same form.
 	subject string
@@ -132,7 +134,7 @@ const AcceptAll = "all"
 func Accept(findings []Finding, names []string) {
 	for i, f := range findings {
 		isNamed := slices.Contains(names, f.Name) || slices.Contains(names, AcceptAll)
-		if f.Fails() && isNamed {
+		if f.Fails() && isNamed && !f.isFinal {
 			findings[i].Level = Accepted
 		}
 	}
@@ -149,10 +151,13 @@ func (e *RefusedError) Error() string {
 	return text
 }
 
-// AcceptableNames returns the value of the setting accept with which the release would start.
+// AcceptableNames returns the value of the setting accept with which the release would start, or "" if there is none.
 func (e *RefusedError) AcceptableNames() string {
 	var names []string
 	for _, f := range e.Findings {
+		if f.isFinal {
+			return ""
+		}
 		if !slices.Contains(names, f.Name) {
 			names = append(names, f.Name)
 		}

@@ -123,7 +123,7 @@ func (s *site) deploy(version string, all ...modules.Module) (refused string) {
 	s.accept = nil
 	err := n.host.StartModules(s.t.Context(), placed...)
 	if e, ok := errors.AsType[*release.RefusedError](err); ok {
-		return e.AcceptableNames()
+		return cmp.Or(e.AcceptableNames(), e.Findings[0].Name) // some cannot be accepted
 	}
 	require.NoError(s.t, err)
 	s.node = n

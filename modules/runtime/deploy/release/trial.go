@@ -132,12 +132,14 @@ func (t migrationTrial) reportPolicyGaps(ctx context.Context) error {
 			return err
 		})
 	}
-	remedy := "The manual's reference on tenants has the rules for tables and keys."
-	if p.dropsTenants() {
-		remedy = "Keep modules.Tenant for this module, or add a migration with ALTER TABLE … FORCE ROW LEVEL SECURITY."
+	f := Finding{Name: p.Module() + ":policies", Level: Refused, Module: p.Module(), Change: "policies would not keep the tenants apart: " + gaps,
+		Remedy: "This cannot be accepted. docs/reference/tenants.md has the rules for tables and keys.", isFinal: true}
+	if p.db.Tenant() == "" {
+		f.Remedy = "Keep modules.Tenant for this module, or add a migration with ALTER TABLE … FORCE ROW LEVEL SECURITY."
+		f.isFinal = false
 	}
 	if gaps != "" {
-		p.refuse(p.Module()+":policies", remedy, "policies would not keep the tenants apart: %s", gaps)
+		p.findings = append(p.findings, f)
 	}
 	return err
 }

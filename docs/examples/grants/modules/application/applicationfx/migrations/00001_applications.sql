@@ -1,7 +1,7 @@
 -- +holon portable
 -- +goose Up
 CREATE TABLE applications (
-  foundation    text NOT NULL DEFAULT current_setting('app.foundation'),
+  foundation    text NOT NULL DEFAULT NULLIF(current_setting('app.foundation'), ''),
   id            bigint NOT NULL, -- each foundation counts from 1
   owner         text NOT NULL,
   applicant     text NOT NULL,
@@ -22,7 +22,7 @@ ALTER TABLE applications ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own_rows ON applications USING (foundation = current_setting('app.foundation'));
 
 CREATE TABLE reviews (
-  foundation     text NOT NULL DEFAULT current_setting('app.foundation'),
+  foundation     text NOT NULL DEFAULT NULLIF(current_setting('app.foundation'), ''),
   application_id bigint NOT NULL,
   reviewer_id    text NOT NULL,
   reviewer       text NOT NULL,

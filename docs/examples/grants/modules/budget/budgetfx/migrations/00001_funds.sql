@@ -1,7 +1,7 @@
 -- +holon portable
 -- +goose Up
 CREATE TABLE funds (
-  foundation text NOT NULL DEFAULT current_setting('app.foundation'),
+  foundation text NOT NULL DEFAULT NULLIF(current_setting('app.foundation'), ''),
   id         bigserial PRIMARY KEY,
   name       text NOT NULL,
   cents      bigint NOT NULL CHECK (cents > 0),
@@ -12,7 +12,7 @@ ALTER TABLE funds ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own_rows ON funds USING (foundation = current_setting('app.foundation'));
 
 CREATE TABLE awards (
-  foundation     text NOT NULL DEFAULT current_setting('app.foundation'),
+  foundation     text NOT NULL DEFAULT NULLIF(current_setting('app.foundation'), ''),
   application_id bigint NOT NULL,
   fund_id        bigint NOT NULL,
   cents          bigint NOT NULL CHECK (cents > 0),

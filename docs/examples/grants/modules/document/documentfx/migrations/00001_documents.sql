@@ -1,7 +1,7 @@
 -- +holon portable
 -- +goose Up
 CREATE TABLE documents (
-  foundation     text NOT NULL DEFAULT current_setting('app.foundation'),
+  foundation     text NOT NULL DEFAULT NULLIF(current_setting('app.foundation'), ''),
   id             text PRIMARY KEY, -- also the file's key in the bucket
   application_id bigint NOT NULL,
   name           text NOT NULL,
