@@ -131,7 +131,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 		isDraining: func() bool { return o.relay.IsDraining() }, admit: o.checkCapacity, fire: o.publishTimer}
 	cfg := relay.Config{
 		Module: p.Module, Release: p.Release, Boot: p.Boot, Outlets: p.Outlets, Inlets: p.Inlets, Topics: make(map[string][]string),
-		Ports: store, Publisher: p.Publisher, Settings: p.Settings, Log: p.Log,
+		Ports: store, Publisher: p.Publisher, Settings: p.Settings, Log: p.Log, HasTenants: p.Tenant != "",
 		Metrics: func(subscriber string) relay.Metrics { return p.Metrics.relayMetrics(p.Module, subscriber) },
 		DroppedCounter: func(outlet string) prometheus.Counter {
 			return p.Metrics.droppedTotal.WithLabelValues(outlet, p.Module)

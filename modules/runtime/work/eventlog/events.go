@@ -130,6 +130,8 @@ func cloneEvent(e *model.Event) *model.Event {
 var (
 	selectOpen = logSQL.addForBothEngines(`SELECT id, event, subscriber, key, replay, attempts, due, reason, ` + topicOfDelivery + `
 		FROM {deliveries} d WHERE id > $1 AND parked = 0 ORDER BY id LIMIT $2`)
+	selectOpenOfTenant = logSQL.addForSQLite(`SELECT id, event, subscriber, key, replay, attempts, due, reason, ` + topicOfDelivery + `
+		FROM {deliveries} d WHERE id > $1 AND id <= $2 AND subscriber = $3 AND parked = 0 AND ` + tenantOfKeySQLite + ` = $4 ORDER BY id LIMIT $5`)
 	selectSkipTarget = logSQL.addForBothEngines(`SELECT coalesce((SELECT id - 1 FROM {deliveries} WHERE id > $2 AND subscriber = $1 AND parked = 0 ORDER BY id LIMIT 1),
 		(SELECT max(id) FROM {deliveries}), 0)`)
 	// On PostgreSQL, selectEvents uses a lateral join, because a plain join could scan all events to find a few.
@@ -145,6 +147,12 @@ var (
 func (s *eventStore) Open(ctx context.Context, afterID int64, limit int) ([]model.Delivery, error) {
 	open, err := queryRowsReadOnly(ctx, s.db, selectOpen, scanDelivery, s.skipClosed(afterID), limit)
 	return open, wrapError(err, "read open deliveries")
+}
+
+// OpenOfTenant is like Open, for one tenant's deliveries to one subscriber. It is for SQLite only.
+func (s *eventStore) OpenOfTenant(ctx context.Context, r model.TenantRange) ([]model.Delivery, error) {
+	open, err := queryRowsReadOnly(ctx, s.db, selectOpenOfTenant, scanDelivery, r.After, r.UpTo, r.Subscriber, r.Tenant, r.Limit)
+	return open, wrapError(err, "read the open deliveries of a tenant")
 }
 
 // skipClosed returns afterID, or on SQLite a higher id if no delivery up to that is open.

@@ -27,6 +27,15 @@ func plainKeySQLite(key string) string {
 	return `substr(` + key + `, 1, min(instr(` + key + ` || '` + tenancy.Separator + `', '` + tenancy.Separator + `') - 1, 200))`
 }
 
+// These are SQL expressions for the ID of the tenant in the column key, which is empty if the key has none. SQLite's counts bytes, because
+// its functions for text end at a NUL in the author's key.
+const (
+	tenantOfKeyPostgres = `split_part(key, '` + tenancy.Separator + `', 2)`
+	tenantOfKeySQLite   = `coalesce(CAST(substr(` + afterPlainKeySQLite + `, 1, instr(` + afterPlainKeySQLite + `, ` + separatorSQLite + `) - 1) AS text), '')`
+	afterPlainKeySQLite = `substr(CAST(key AS blob), nullif(instr(CAST(key AS blob), ` + separatorSQLite + `), 0) + length(` + separatorSQLite + `))`
+	separatorSQLite     = `CAST('` + tenancy.Separator + `' AS blob)`
+)
+
 // eventsOfKeySQL returns both texts of a query for the events with the key $6 and ids from $1 to below $2. The query selects columns,
 // which begin with the id. order is ASC or DESC. Each engine has its own further condition.
 func eventsOfKeySQL(columns, conditionSQLite, conditionPostgres, order, limit string) (sqlite, postgres string) {

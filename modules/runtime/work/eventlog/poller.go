@@ -134,6 +134,7 @@ func (p *deliveryPoller) queryState(ctx context.Context, alone func(context.Cont
 
 // selectPoll selects the pending deliveries of the subscriber $1. The bit mask $3 selects the shards (groups of event keys). A row
 // includes the event if its payload has at most $7 bytes. No delivery up to the id $8 is open, unless the revision differs from $9.
+// The JSON array $10 has the tenants to leave out, or if $11 is true, the only ones to select.
 //
 // The first two columns change whenever the relay must reload its deliveries, for example after a restore. The relay always needs
 // these columns, so a result without deliveries has one placeholder row with the id 0.
@@ -145,6 +146,7 @@ var selectPoll = logSQL.addForPostgres(`SELECT ` + revisionColumns + `, coalesce
 		SELECT id, event, key, replay, attempts, due, reason FROM {deliveries}
 		WHERE id > (SELECT greatest($2::bigint, CASE WHEN $8::bigint <= $2 THEN 0 WHEN $9 = ` + currentRevision + ` THEN $8 END)) AND CASE
 			WHEN subscriber <> $1 OR parked <> 0 OR ($3::bigint >> shard::int) & 1 = 0 THEN false
+			WHEN $10::text <> '[]' AND (` + tenantOfKeyPostgres + ` IN (SELECT json_array_elements_text($10::json))) <> $11::boolean THEN false
 			ELSE id NOT IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value)
 				AND key NOT IN (SELECT value FROM json_array_elements_text($5::json) AS value) END
 		ORDER BY id LIMIT (SELECT $6::bigint)
@@ -187,7 +189,7 @@ func (p *deliveryPoller) Poll(ctx context.Context, query model.Poll) (open []mod
 	}
 	floor := p.counter.currentFloor()
 	open, err = queryRowsReadOnly(ctx, p.db, selectPoll, scan, query.Subscriber, query.After, shards, jsonArray(query.SkipIDs), jsonArray(query.SkipKeys),
-		query.Limit, maxPayload, floor.lastClosedID(), floor.revision)
+		query.Limit, maxPayload, floor.lastClosedID(), floor.revision, jsonArray(query.Tenants), query.OnlyTenants)
 	open = slices.DeleteFunc(open, func(d model.Delivery) bool { return d.ID == 0 })
 	if err == nil && len(open) > 0 {
 		err = p.standby.confirm(ctx, p.db, toConfirm)

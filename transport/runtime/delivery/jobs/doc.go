@@ -9,7 +9,7 @@
 // The other files do what these functions say:
 //
 //   - A [Runner] (runner.go) has one subscriber's jobs, and passes each input to transition. A job (job.go) performs the steps.
-//   - The [ClaimWriter] (claim.go) writes the claims, and turns.go lets jobs take turns after crashes.
+//   - The [ClaimWriter] (claim.go) writes the claims, slots.go limits the running jobs, and turns.go lets jobs take turns after crashes.
 //   - The relay's [Balancer] (balancer.go) chooses the node for a job, within the subscriber's [Limits] (limits.go).
 //
 // model_test.go drives both functions with random sequences of deliveries and faults, and lists what they guarantee.

@@ -24,8 +24,9 @@ type job struct {
 	runner *Runner
 	// Request is the delivery that has started the job.
 	Request
-	// slots is the semaphore for which the job must wait, or nil.
-	slots chan struct{}
+	// slots is the semaphore for which the job must wait, or nil. tenant is the ID of the tenant of the event's key.
+	slots  *slots
+	tenant string
 	// done is closed when the job has its result.
 	done chan struct{}
 	// cancel ends the job's context. endTurn is nil unless the job has taken a turn as a suspect.
@@ -43,7 +44,7 @@ func (j *job) run(ctx context.Context) {
 	defer j.cancel(nil)
 	stopWatching := context.AfterFunc(j.runner.cfg.Stopping(), func() { j.cancel(ErrStopping) })
 	defer stopWatching()
-	j.performSteps(ctx, input{isFull: isFull(j.slots)})
+	j.performSteps(ctx, input{isFull: j.slots.isFullFor(j.tenant)})
 }
 
 // performSteps reports the result of a step, and performs further steps until the job ends. If a step panics or calls runtime.Goexit, that
@@ -114,7 +115,8 @@ func (j *job) finish(s state) {
 		j.endTurn()
 	}
 	if s.hasSlot {
-		j.runner.releaseSlot(j.slots)
+		<-j.runner.Slots
+		j.slots.release(j.tenant)
 	}
 	if s.phase == retained {
 		time.AfterFunc(errorRetention, func() { j.runner.apply(j, input{kind: retentionEnded}) })
@@ -138,24 +140,22 @@ func (j *job) logCrashes(ctx context.Context, crashes int) {
 
 // acquireSlot waits until the subscriber's concurrency limit lets the job start.
 func (j *job) acquireSlot(ctx context.Context) error {
-	select {
-	case j.slots <- struct{}{}:
-	default:
-		if err := j.queueForSlot(ctx); err != nil {
+	if request := j.slots.takeOrQueue(j.tenant); request != nil {
+		if err := j.queueForSlot(ctx, request); err != nil {
 			return err
 		}
 	}
-	j.runner.countTopicSlot(j.slots)
+	j.runner.Slots <- struct{}{}
 	return nil
 }
 
 // queueForSlot waits for a slot, unless the job is abandoned or the consumer stops.
-func (j *job) queueForSlot(ctx context.Context) error {
+func (j *job) queueForSlot(ctx context.Context, request *slotRequest) error {
 	waiting, stopWaiting := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	defer stopWaiting()
-	watcher.Go(func() { // a separate goroutine, because a send that is restarted loses its place in the channel's queue
+	watcher.Go(func() {
 		for tick := time.Tick(abandonCheckInterval); ; {
 			select {
 			case <-waiting.Done():
@@ -167,13 +167,12 @@ func (j *job) queueForSlot(ctx context.Context) error {
 			}
 		}
 	})
-	select {
-	case j.slots <- struct{}{}:
+	switch {
+	case j.slots.await(waiting, request):
 		return nil
-	case <-waiting.Done():
-		if ctx.Err() != nil {
-			return ErrStopping
-		}
+	case ctx.Err() != nil:
+		return ErrStopping
+	default:
 		return errQueued
 	}
 }

@@ -41,6 +41,10 @@ func LimitsOf(s contract.Subscriber) Limits {
 // sends alone to the instance that a [Balancer] chooses.
 func (l Limits) IsBatched() bool { return l.Total == 0 }
 
+// ReservedPlaces returns how many of a subscriber's places for jobs are kept for tenants that have none. So a tenant's job starts at once,
+// however long the jobs of another tenant take.
+func ReservedPlaces(places int) int { return places / 8 }
+
 type liftKey struct{}
 
 // WithLiftableLimit returns a context for a job in which LiftTimeLimit calls lift.

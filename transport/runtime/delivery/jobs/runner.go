@@ -10,6 +10,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/wake"
 )
 
@@ -62,10 +63,12 @@ type Runner struct {
 	cfg        Config
 	subscriber string
 	lease      time.Duration
-	// Slots is a semaphore that limits the running jobs. It is nil if the subscriber gets its events in batches. topicSlots has a
-	// semaphore for each topic, if the limit applies to each.
-	Slots      chan struct{}
-	topicSlots map[string]chan struct{}
+	// Slots has an element for each running job, for the metrics, and space for as many as may run. It is nil if the subscriber gets its
+	// events in batches.
+	Slots chan struct{}
+	// topicSlots has a semaphore for each topic, if the limit applies to each. Otherwise sharedSlots limits the jobs.
+	topicSlots  map[string]*slots
+	sharedSlots *slots
 
 	// mu guards byReceipt and the state of each job. So a job leaves byReceipt in the same moment in which it ends.
 	mu        sync.Mutex
@@ -81,11 +84,12 @@ func NewRunner(cfg Config, s contract.Subscriber) *Runner {
 	limits := LimitsOf(s)
 	if !limits.IsBatched() {
 		r.Slots = make(chan struct{}, limits.Total)
+		r.sharedSlots = newSlots(limits.Total)
 	}
 	if limits.PerTopic > 0 {
-		r.topicSlots = make(map[string]chan struct{})
+		r.topicSlots = make(map[string]*slots)
 		for _, t := range s.Topics {
-			r.topicSlots[t.Info().Name] = make(chan struct{}, limits.PerTopic)
+			r.topicSlots[t.Info().Name] = newSlots(limits.PerTopic)
 		}
 	}
 	return r
@@ -117,9 +121,10 @@ func (r *Runner) join(req Request) (*job, action) {
 	defer r.mu.Unlock()
 	j := r.byReceipt[req.Receipt]
 	if j == nil {
-		j = &job{runner: r, Request: req, slots: cmp.Or(r.topicSlots[req.Event.Topic], r.Slots), done: make(chan struct{})}
+		_, tenant := tenancy.Split(req.Event.Key)
+		j = &job{runner: r, Request: req, tenant: tenant.ID, slots: cmp.Or(r.topicSlots[req.Event.Topic], r.sharedSlots), done: make(chan struct{})}
 	}
-	in := input{kind: deliveryArrived, noWait: req.NoWait, isFull: isFull(j.slots)}
+	in := input{kind: deliveryArrived, noWait: req.NoWait, isFull: j.slots.isFullFor(j.tenant)}
 	in.facts = facts{round: req.Round, isLimited: j.slots != nil, hasPrepareFunc: req.HasPrepareFunc, nodeHasCrashed: r.cfg.NodeHasCrashed}
 	var next action
 	j.state, next = transition(j.state, in)
@@ -159,22 +164,6 @@ func (r *Runner) waitFor(ctx context.Context, j *job) bool {
 	case <-time.After(wait):
 		return false
 	}
-}
-
-func isFull(slots chan struct{}) bool { return slots != nil && len(slots) == cap(slots) }
-
-// countTopicSlot adds a job that has taken a slot of its topic to Slots, which the metrics show. Slots has space for the jobs of all topics.
-func (r *Runner) countTopicSlot(slots chan struct{}) {
-	if slots != r.Slots {
-		r.Slots <- struct{}{}
-	}
-}
-
-func (r *Runner) releaseSlot(slots chan struct{}) {
-	if slots != r.Slots {
-		<-r.Slots
-	}
-	<-slots
 }
 
 // ListOrCancel answers an operator's request for the subscriber's running jobs on all nodes.

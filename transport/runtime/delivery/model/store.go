@@ -36,6 +36,9 @@ type LogPort interface {
 	// after, in ascending order and without their events.
 	Open(ctx context.Context, after int64, limit int) ([]Delivery, error)
 
+	// OpenOfTenant is like Open, for one tenant's deliveries to one subscriber. It is for SQLite only.
+	OpenOfTenant(ctx context.Context, r TenantRange) ([]Delivery, error)
+
 	// Load reads the event of each delivery from the log, and sets the delivery's field Event. The field stays nil if the log no
 	// longer has the event.
 	Load(ctx context.Context, deliveries []*Delivery) error
@@ -376,6 +379,14 @@ type Heartbeat struct {
 	NextTimer time.Time
 }
 
+// TenantRange selects the first Limit open deliveries of a tenant with ids above After, up to and including UpTo. The empty Tenant stands
+// for the keys that belong to none.
+type TenantRange struct {
+	Subscriber, Tenant string
+	After, UpTo        int64
+	Limit              int
+}
+
 // Poll is a query for the waiting and retrying deliveries to one subscriber.
 type Poll struct {
 	Subscriber string
@@ -385,7 +396,10 @@ type Poll struct {
 	After    int64
 	SkipIDs  []int64
 	SkipKeys []string
-	Limit    int
+	// The query leaves out the tenants with the IDs in Tenants. If OnlyTenants is true, it leaves out all others instead.
+	Tenants     []string
+	OnlyTenants bool
+	Limit       int
 	// Events makes the store return each delivery's event too. The store may omit large events, which the caller then reads with Load.
 	Events bool
 }

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -23,8 +24,8 @@ type destination interface {
 	takesSuccessors() bool
 	// addMetadata adds to a delivery's message what this kind of subscriber needs. The caller holds queue.mu.
 	addMetadata(m *message.Message, d *queuedDelivery)
-	// maxInFlightPerGroup limits the deliveries in flight of each sendGroup.
-	maxInFlightPerGroup() int
+	// places returns how many deliveries the subscriber works on at once.
+	places() places
 	// currentSendLimits returns how many first attempts and how many retries may be sent now. If pause is above 0, nothing may be sent for
 	// that long. The caller holds queue.mu.
 	currentSendLimits(now time.Time) (maxNew, maxRetries int, pause time.Duration)
@@ -54,6 +55,13 @@ type destination interface {
 	allNodesCreateMissingDeliveries() bool
 	// fillRelayState adds the destination's details to the state that is shown to operators. The caller holds queue.mu.
 	fillRelayState(s *RelayState)
+}
+
+// places says how many deliveries a subscriber works on at once, on all its instances. reserved of them are kept for tenants that have none.
+type places struct {
+	total, reserved int
+	// isPerGroup is true if each sendGroup has that many.
+	isPerGroup bool
 }
 
 // actionAfterPublish tells the sender what to do with a batch of deliveries after a Publish call has returned.
@@ -89,7 +97,7 @@ func (defaultDestination) currentSendLimits(time.Time) (int, int, time.Duration)
 func (defaultDestination) runsJobs() bool                                      { return false }
 func (defaultDestination) takesSuccessors() bool                               { return true }
 func (defaultDestination) addMetadata(*message.Message, *queuedDelivery)       {}
-func (defaultDestination) maxInFlightPerGroup() int                            { return math.MaxInt }
+func (defaultDestination) places() places                                      { return places{total: math.MaxInt} }
 func (defaultDestination) reserveCapacity(_ time.Time, _, _ []*queuedDelivery) {}
 func (defaultDestination) reserveOtherInstance(string) (string, bool)          { return "", false }
 func (defaultDestination) releaseInstance(string)                              {}
@@ -126,11 +134,12 @@ func (s *jobDestination) addMetadata(m *message.Message, d *queuedDelivery) {
 	m.Metadata[model.AttrRound] = s.queue.roundOf(d).Encode()
 }
 
-func (s *jobDestination) maxInFlightPerGroup() int {
-	if s.limits.PerTopic == 0 {
-		return math.MaxInt
-	}
-	return s.limits.PerTopic * max(len(s.instances()), 1)
+func (s *jobDestination) places() places {
+	perInstance := cmp.Or(s.limits.PerTopic, s.limits.Total)
+	instances := max(len(s.instances()), 1)
+	total := min(perInstance*instances, jobs.MaxConcurrency)
+	reserved := min(jobs.ReservedPlaces(perInstance)*instances, jobs.ReservedPlaces(total))
+	return places{total: total, reserved: reserved, isPerGroup: s.limits.PerTopic > 0}
 }
 
 func (s *jobDestination) currentSendLimits(now time.Time) (maxNew, maxRetries int, pause time.Duration) {

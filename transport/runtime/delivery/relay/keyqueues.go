@@ -10,7 +10,7 @@ import (
 )
 
 // maxQueued limits how many of one subscriber's deliveries are kept in memory. The rest wait in the log. A retrying event normally
-// blocks only its own key, but other keys wait too once blocked deliveries fill this limit.
+// blocks only its own key, but other keys wait too once blocked deliveries fill this limit, or their tenant's share of it (shares.go).
 const maxQueued = 65536
 
 // maxLoadedEvents limits how many queued deliveries keep their event in memory. For the other deliveries, the event is read from the
@@ -24,7 +24,7 @@ const maxLoadedPayload = 256 << 10
 // queuedDelivery is a delivery in memory. queue.mu guards its mutable fields.
 type queuedDelivery struct {
 	model.Delivery
-	group *sendGroup
+	lane *lane
 	// snoozed is true if the handler has chosen the due time. jitter is the random part of a retry's due time.
 	snoozed bool
 	jitter  time.Duration
@@ -36,8 +36,9 @@ type queuedDelivery struct {
 	// time of that write.
 	savedReason   string
 	reasonSavedAt time.Time
-	// isProbe is true while the delivery is the first of a batch that tests whether the subscriber is available again.
-	isProbe bool
+	// probesGroup is true while the delivery is the first of a batch that tests whether the subscriber is available again. probesLane is
+	// the same for a test of its tenant.
+	probesGroup, probesLane bool
 	// loweredRate is true if an external receiver has rate-limited this delivery, and the relay has lowered its send rate because of
 	// that.
 	loweredRate bool
@@ -73,29 +74,21 @@ func (d *queuedDelivery) hasOnlyAReason() bool {
 // isPostponed reports whether a delivery that is due later only waits for its subscriber to be available.
 func (d *queuedDelivery) isPostponed() bool { return d.Attempts == 0 && !d.snoozed }
 
-// acceptedOthersSincePostponing reports whether the subscriber has accepted any delivery since it last answered d with "try later". If
-// so, the problem probably lies with d, and not with the subscriber. The caller holds queue.mu.
-func (d *queuedDelivery) acceptedOthersSincePostponing() bool {
-	return !d.postponedAt.IsZero() && d.group.acceptedAt.After(d.postponedAt)
-}
-
 // moveTo changes the group of a delivery that is neither due nor scheduled. The caller holds queue.mu.
 func (d *queuedDelivery) moveTo(g *sendGroup) {
-	if g == d.group {
+	if g == d.lane.group {
 		return
 	}
 	d.endProbe()
-	d.group.size--
-	d.group = g
-	g.size++
+	d.lane.resize(-1)
+	d.lane = g.laneOf(d.lane.tenant)
+	d.lane.resize(1)
 }
 
-// endProbe lets the group send another probe, if d is one. The caller holds queue.mu.
+// endProbe lets the group and the lane send another probe, if d is one. The caller holds queue.mu.
 func (d *queuedDelivery) endProbe() {
-	if d.isProbe {
-		d.isProbe = false
-		d.group.probes--
-	}
+	d.lane.group.endProbe(&d.probesGroup)
+	d.lane.endProbe(&d.probesLane)
 }
 
 // keyQueues keeps a subscriber's deliveries in order, with one FIFO queue for each event key. Only the first delivery of a key, its
@@ -106,7 +99,7 @@ type keyQueues struct {
 	limit, loadedLimit int
 	// byKey has the deliveries of each event key, oldest first.
 	byKey map[string][]*queuedDelivery
-	// The next delivery of each event key is in its group if it is due, and in scheduled if it is due later. groups includes
+	// The next delivery of each event key is in its lane if it is due, and in scheduled if it is due later. groups includes
 	// defaultGroup, which has all topics without a group of their own, and asideGroups, which are by the awaited service.
 	groups       []*sendGroup
 	defaultGroup *sendGroup
@@ -114,24 +107,39 @@ type keyQueues struct {
 	scheduled    dueTimeHeap
 	size         int
 	loadedEvents int // the number of deliveries that have their event
+	// hasTenants is true if the keys belong to tenants. backsOffByTenant is true if a postponed delivery then pauses only its lane.
+	hasTenants, backsOffByTenant bool
+	// unread has the tenants whose further deliveries the reader has left in the log.
+	unread map[string]*unreadRange
 	// hasOutdated is true if the queues must be reloaded from the log again. It is set when a delivery that was in flight during the
 	// last reload returns unfinished, because that copy may be stale.
 	hasOutdated bool
 }
 
 func newKeyQueues(limit int) *keyQueues {
-	g := new(sendGroup)
+	g := newSendGroup("")
 	return &keyQueues{
 		limit: limit, loadedLimit: maxLoadedEvents, groups: []*sendGroup{g}, defaultGroup: g,
-		asideGroups: make(map[string]*sendGroup), byKey: make(map[string][]*queuedDelivery),
+		asideGroups: make(map[string]*sendGroup), byKey: make(map[string][]*queuedDelivery), unread: make(map[string]*unreadRange),
 	}
 }
 
 // full reports whether add would exceed the limit.
 func (q *keyQueues) full() bool { return q.size >= q.limit }
 
-// needsRefill reports whether the queues are at most half full, so that a read of the log is worthwhile.
-func (q *keyQueues) needsRefill() bool { return q.size <= q.limit/2 }
+// availabilityOf returns the availability that suffers if the subscriber postpones d.
+func (q *keyQueues) availabilityOf(d *queuedDelivery) *availability {
+	if q.backsOffByTenant {
+		return &d.lane.availability
+	}
+	return &d.lane.group.availability
+}
+
+// acceptedOthersSincePostponing reports whether the subscriber has accepted any delivery since it last answered d with "try later". If
+// so, the problem probably lies with d, and not with the subscriber or the tenant.
+func (q *keyQueues) acceptedOthersSincePostponing(d *queuedDelivery) bool {
+	return !d.postponedAt.IsZero() && q.availabilityOf(d).acceptedAt.After(d.postponedAt)
+}
 
 // add appends a delivery to the queue of its key.
 func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
@@ -142,14 +150,15 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 			q.loadedEvents++
 		}
 	}
-	d := &queuedDelivery{Delivery: delivery, group: q.defaultGroup, snoozed: model.PauseOf(&delivery) > 0}
-	if i := slices.IndexFunc(q.groups, func(g *sendGroup) bool { return g.topic != "" && g.topic == d.Topic }); i >= 0 {
-		d.group = q.groups[i]
+	group := q.defaultGroup
+	if i := slices.IndexFunc(q.groups, func(g *sendGroup) bool { return g.topic != "" && g.topic == delivery.Topic }); i >= 0 {
+		group = q.groups[i]
 	}
+	d := &queuedDelivery{Delivery: delivery, lane: group.laneOf(q.tenantOf(delivery.Key)), snoozed: model.PauseOf(&delivery) > 0}
 	// Only the log needs these texts, which would cost memory.
 	d.Topic = ""
 	d.Reason = ""
-	d.group.size++
+	d.lane.resize(1)
 	q.size++
 	q.byKey[delivery.Key] = append(q.byKey[delivery.Key], d)
 	if len(q.byKey[delivery.Key]) == 1 {
@@ -181,7 +190,8 @@ func (q *keyQueues) setAside(d *queuedDelivery, f model.Failure) {
 		service = ""
 	}
 	if q.asideGroups[service] == nil {
-		q.asideGroups[service] = &sendGroup{isAside: true}
+		q.asideGroups[service] = newSendGroup("")
+		q.asideGroups[service].isAside = true
 		q.groups = append(q.groups, q.asideGroups[service])
 	}
 	d.moveTo(q.asideGroups[service])
@@ -193,9 +203,7 @@ func (q *keyQueues) unschedule(d *queuedDelivery) {
 		heap.Remove(&q.scheduled, i)
 		return
 	}
-	isSame := func(other *queuedDelivery) bool { return other == d }
-	d.group.firstAttempts.remove(isSame)
-	d.group.retries.remove(isSame)
+	d.lane.removeDue(func(other *queuedDelivery) bool { return other == d })
 }
 
 // scheduleFrontDelivery schedules a delivery that has reached the front of its key's queue. The delivery may be sent at its due time, or
@@ -205,14 +213,14 @@ func (q *keyQueues) scheduleFrontDelivery(d *queuedDelivery) {
 		heap.Push(&q.scheduled, d)
 		return
 	}
-	d.group.markDue(d)
+	d.lane.markDue(d)
 }
 
-// releaseScheduled passes the scheduled deliveries that have become due to their groups.
+// releaseScheduled passes the scheduled deliveries that have become due to their lanes.
 func (q *keyQueues) releaseScheduled(now time.Time) {
 	for len(q.scheduled) > 0 && !q.scheduled[0].Due.After(now) {
 		d := heap.Pop(&q.scheduled).(*queuedDelivery)
-		d.group.markDue(d)
+		d.lane.markDue(d)
 	}
 }
 
@@ -309,7 +317,8 @@ func (q *keyQueues) resetAttempts(retried map[int64]bool) (ids map[int64]bool) {
 	}
 	q.scheduled = slices.DeleteFunc(q.scheduled, func(d *queuedDelivery) bool {
 		if retried[d.ID] {
-			d.group.firstAttempts.regular = append(d.group.firstAttempts.regular, d)
+			d.lane.firstAttempts.regular = append(d.lane.firstAttempts.regular, d)
+			d.lane.refile()
 		}
 		return retried[d.ID]
 	})
@@ -322,7 +331,7 @@ func (q *keyQueues) resetAttempts(retried map[int64]bool) (ids map[int64]bool) {
 func (q *keyQueues) retryPostponed() {
 	q.scheduled = slices.DeleteFunc(q.scheduled, func(d *queuedDelivery) bool {
 		if d.isPostponed() {
-			d.group.markDue(d)
+			d.lane.markDue(d)
 		}
 		return d.isPostponed()
 	})
@@ -334,8 +343,7 @@ func (q *keyQueues) remove(ids map[int64]bool) {
 	idle := q.frontDeliveriesNotInFlight()
 	gone := func(d *queuedDelivery) bool { return ids[d.ID] && idle[d] }
 	for _, g := range q.groups {
-		g.firstAttempts.remove(gone)
-		g.retries.remove(gone)
+		g.removeDue(gone)
 	}
 	q.scheduled = slices.DeleteFunc(q.scheduled, gone)
 	heap.Init(&q.scheduled)
@@ -371,8 +379,7 @@ func (q *keyQueues) removeAllNotInFlight() (cleared []*queuedDelivery) {
 	q.scheduled = nil
 	q.hasOutdated = false
 	for _, g := range q.groups {
-		g.firstAttempts = dueDeliveryList{}
-		g.retries = dueDeliveryList{}
+		g.removeDue(func(*queuedDelivery) bool { return true })
 	}
 	for key, queue := range q.byKey {
 		kept := 0
@@ -407,7 +414,7 @@ func (q *keyQueues) frontDeliveriesNotInFlight() map[*queuedDelivery]bool {
 
 // subtractFromCounters updates the counters for a delivery that leaves the queues.
 func (q *keyQueues) subtractFromCounters(d *queuedDelivery) {
-	d.group.size--
+	d.lane.resize(-1)
 	if q.size--; d.Event != nil {
 		q.loadedEvents--
 	}

@@ -110,7 +110,7 @@ func (o *outlet) adjustRate(ctx context.Context, a publishAttempt) {
 		if err != nil {
 			accepted--
 		}
-		if d := a.sent[i]; model.RateLimitOf(err).EventsPerRequest > 0 && (!d.loweredRate || !d.acceptedOthersSincePostponing()) {
+		if d := a.sent[i]; model.RateLimitOf(err).EventsPerRequest > 0 && (!d.loweredRate || !o.queue.keys.acceptedOthersSincePostponing(d)) {
 			d.postponements = 0 // the event is not to blame, so its own backoff does not grow
 			firstLimited, refusal = cmp.Or(firstLimited, d), err
 		}

@@ -72,6 +72,16 @@ type pollReader struct {
 
 func (r *pollReader) fillQueue(ctx context.Context) (next time.Time) {
 	r.readSkippedKeys(ctx)
+	hasRefilled := r.refillTenant(ctx)
+	next = r.pollWhileDue(ctx)
+	if hasRefilled { // another tenant may wait
+		return time.Now()
+	}
+	return next
+}
+
+// pollWhileDue reads new deliveries, and returns when the next poll is due.
+func (r *pollReader) pollWhileDue(ctx context.Context) (next time.Time) {
 	for {
 		if due := r.nextPollTime(); due.After(time.Now()) {
 			return due
@@ -102,45 +112,23 @@ func (r *pollReader) nextPollTime() time.Time {
 func (r *pollReader) poll(ctx context.Context) bool {
 	q := r.queue
 	q.mu.Lock()
+	defer q.mu.Unlock()
 	if !r.beginRead(ctx) {
-		q.mu.Unlock()
 		return false
 	}
 	if r.polledAt, r.hasNews = time.Now(), false; r.polledAt.Sub(r.scannedAt) >= fullScanInterval {
 		r.readUpTo, r.scannedAt = 0, r.polledAt
 	}
-	query := model.Poll{
-		Subscriber: r.subscriber, Shards: r.shards, After: r.readUpTo, SkipKeys: slices.Collect(maps.Keys(r.skippedKeys)),
-		Limit: ReadBatchSize, Events: q.keys.loadedEvents+ReadBatchSize <= q.keys.loadedLimit,
-	}
-	for key, stale := range r.inMemory {
-		if key.id > r.readUpTo && !stale {
-			query.SkipIDs = append(query.SkipIDs, key.id)
-		}
-	}
-	generation, completeUpTo := r.generation, r.completeUpTo // valid only for snapshots that are taken later
-	q.mu.Unlock()
-
-	open, revision, err := r.cfg.Ports.Poller.Poll(ctx, query)
-	r.recordReadResult(ctx, err)
-	q.mu.Lock()
-	defer q.mu.Unlock()
+	query := r.newQuery(r.readUpTo)
+	query.Tenants = slices.Collect(maps.Keys(q.keys.unread))
+	completeUpTo := r.completeUpTo // valid only for snapshots that are taken later
+	open, isCurrent, err := r.read(ctx, query)
 	r.polledAt = time.Now() // otherwise polls that take longer than their pause would leave no time for sending
-	switch {
-	case err != nil:
-		r.hasNews = true
-		return false
-	case r.generation != generation: // the reader was reset meanwhile
-		return true
-	case revision != r.revision:
-		r.reloadAtRevision(revision)
-		return true
+	if !isCurrent {
+		r.hasNews = r.hasNews || err != nil
+		return err == nil
 	}
-	for _, d := range open {
-		if r.skippedKeys[d.Key] || !r.enqueueIfNew(d) {
-			r.skippedKeys[d.Key] = true
-		}
-	}
+	r.addPage(open, query.After, completeUpTo)
 	switch n := len(open); {
 	case n >= query.Limit:
 		completeUpTo, r.minPause, r.pause = min(completeUpTo, open[n-1].ID), 0, 0
@@ -155,6 +143,95 @@ func (r *pollReader) poll(ctx context.Context) bool {
 	return true
 }
 
+// refillTenant reads one page for a tenant that normal polls leave out, if one has space again. It reports whether it has read.
+func (r *pollReader) refillTenant(ctx context.Context) bool {
+	q := r.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.keys.unread) == 0 || !r.beginRead(ctx) {
+		return false
+	}
+	tenant, ok := q.keys.tenantToRefill(func(tenant string) bool { return q.keys.needsRefillOf(tenant) && r.countDue(tenant) < ReadBatchSize })
+	if !ok {
+		return false
+	}
+	query := r.newQuery(q.keys.unread[tenant].after)
+	query.Tenants = []string{tenant}
+	query.OnlyTenants = true
+	query.Limit = min(query.Limit, q.keys.roomFor(tenant))
+	completeUpTo := r.completeUpTo
+	open, isCurrent, _ := r.read(ctx, query) // read has logged the error
+	if !isCurrent {
+		return false
+	}
+	delete(q.keys.unread, tenant)
+	r.addPage(open, query.After, completeUpTo)
+	if n := len(open); n == query.Limit && q.keys.unread[tenant] == nil {
+		q.keys.unread[tenant] = &unreadRange{after: max(query.After, min(completeUpTo, open[n-1].ID))}
+	}
+	return true
+}
+
+// newQuery returns a query for the deliveries above an id that are not in memory. The caller holds queue.mu.
+func (r *pollReader) newQuery(after int64) model.Poll {
+	keys := r.queue.keys
+	query := model.Poll{
+		Subscriber: r.subscriber, Shards: r.shards, After: after, SkipKeys: slices.Collect(maps.Keys(r.skippedKeys)),
+		Limit: ReadBatchSize, Events: keys.loadedEvents+ReadBatchSize <= keys.loadedLimit,
+	}
+	for key, stale := range r.inMemory {
+		if key.id > after && !stale {
+			query.SkipIDs = append(query.SkipIDs, key.id)
+		}
+	}
+	return query
+}
+
+// read runs a query. isCurrent is false after an error, or if the queue was emptied for a reload. The caller holds queue.mu, which read
+// releases meanwhile.
+func (r *pollReader) read(ctx context.Context, query model.Poll) (open []model.Delivery, isCurrent bool, err error) {
+	generation := r.generation
+	r.queue.mu.Unlock()
+	open, revision, err := r.cfg.Ports.Poller.Poll(ctx, query)
+	r.recordReadResult(ctx, err)
+	r.queue.mu.Lock()
+	if err == nil && r.generation == generation && revision != r.revision {
+		r.reloadAtRevision(revision)
+	}
+	return open, err == nil && r.generation == generation, err
+}
+
+// addPage queues the result of a poll for the ids above after. From the first delivery for which a tenant has no space, normal polls leave
+// that tenant out. completeUpTo is r.completeUpTo from before the poll. The caller holds queue.mu.
+func (r *pollReader) addPage(open []model.Delivery, after, completeUpTo int64) {
+	keys := r.queue.keys
+	for _, d := range open {
+		switch tenant := keys.tenantOf(d.Key); {
+		case keys.unread[tenant] != nil:
+		case !r.hasRoomFor(d.Key):
+			keys.unread[tenant] = &unreadRange{after: max(after, min(completeUpTo, d.ID-1))}
+		case r.skippedKeys[d.Key] || !r.enqueueIfNew(d):
+			r.skippedKeys[d.Key] = true
+		}
+	}
+}
+
+// hasRoomFor reports whether the tenant of an event key may have another delivery in memory. The caller holds queue.mu.
+func (r *pollReader) hasRoomFor(key string) bool {
+	keys := r.queue.keys
+	tenant := keys.tenantOf(key)
+	return !keys.hasTenants || (keys.roomFor(tenant) > 0 && r.countDue(tenant) < 2*ReadBatchSize)
+}
+
+// countDue counts a tenant's new deliveries that are ready to send. A page or two of these are enough. It leaves out topics with groups of
+// their own, which are read as far as the queue has space, to find the events behind another topic's burst. The caller holds queue.mu.
+func (r *pollReader) countDue(tenant string) int {
+	if l := r.queue.keys.defaultGroup.lanes[tenant]; l != nil {
+		return len(l.firstAttempts.regular)
+	}
+	return 0
+}
+
 // readSkippedKeys reads the next deliveries of the event keys in r.skippedKeys, such as very busy keys, which normal polls leave out.
 // It reads a key only when that key has no delivery left in the queue.
 func (r *pollReader) readSkippedKeys(ctx context.Context) {
@@ -163,7 +240,7 @@ func (r *pollReader) readSkippedKeys(ctx context.Context) {
 	var keys []string
 	if r.beginRead(ctx) {
 		for key := range r.skippedKeys {
-			if len(keys) < BatchSize && q.keys.byKey[key] == nil {
+			if len(keys) < BatchSize && q.keys.byKey[key] == nil && r.hasRoomFor(key) {
 				keys = append(keys, key)
 			}
 		}
@@ -182,7 +259,7 @@ func (r *pollReader) readSkippedKeys(ctx context.Context) {
 	}
 	blocked := make(map[string]bool)
 	for _, d := range page.Open {
-		blocked[d.Key] = blocked[d.Key] || !r.enqueueIfNew(d)
+		blocked[d.Key] = blocked[d.Key] || !r.hasRoomFor(d.Key) || !r.enqueueIfNew(d)
 	}
 	for _, key := range keys {
 		if !blocked[key] && !slices.Contains(page.Deep, key) { // the key was read completely, so polls can include it again
@@ -203,8 +280,7 @@ func (r *pollReader) beginRead(ctx context.Context) bool {
 		delete(r.inMemory, key)
 	}
 	r.savedSinceRead = r.savedSinceRead[:0]
-	// Topics with groups of their own are read as far as the queue has space, to find the events behind another topic's burst.
-	needsDeliveries := q.keys.needsRefill() && len(q.keys.defaultGroup.firstAttempts.regular) < ReadBatchSize
+	needsDeliveries := q.keys.needsRefill() && (q.keys.hasTenants || r.countDue("") < ReadBatchSize)
 	mayRead := len(r.shards) > 0 && q.readBackoff.remainingPause(time.Now()) == 0 && ctx.Err() == nil
 	return needsDeliveries && mayRead
 }
@@ -252,6 +328,7 @@ func (r *pollReader) clearQueue() {
 	}
 	r.readUpTo, r.scannedAt, r.hasNews = 0, time.Now(), true
 	clear(r.skippedKeys)
+	clear(r.queue.keys.unread)
 	r.generation++
 }
 

@@ -56,11 +56,11 @@ func newQueue() *queue { return &queue{changed: make(chan struct{}, 1), keys: ne
 // wakeDeliveryLoop wakes the subscriber's delivery loop, subscriberRelay.run.
 func (q *queue) wakeDeliveryLoop() { wake.Notify(q.changed) }
 
-// takeDue returns the deliveries that may be sent now, which then count as in flight. No group gets more than maxPerGroup deliveries
-// in flight. wait is the time until the next pause ends. The caller holds mu.
+// takeDue returns the deliveries that may be sent now, which then count as in flight. wait is the time until the next pause ends. The
+// caller holds mu.
 //
 // The group with the fewest deliveries in flight goes first, and equal groups take turns. So a burst of one topic does not hold the others.
-func (q *queue) takeDue(now time.Time, maxNew, maxRetries, maxPerGroup, callsPerBatch int) (batch, retries []*queuedDelivery, wait time.Duration) {
+func (q *queue) takeDue(now time.Time, lim sendLimits, p places) (batch, retries []*queuedDelivery, wait time.Duration) {
 	q.keys.releaseScheduled(now)
 	slices.SortFunc(q.keys.groups, func(a, b *sendGroup) int { return cmp.Or(a.inFlight-b.inFlight, a.acceptedAt.Compare(b.acceptedAt)) })
 	wait = RecheckInterval
@@ -69,9 +69,8 @@ func (q *queue) takeDue(now time.Time, maxNew, maxRetries, maxPerGroup, callsPer
 			wait = min(wait, pause)
 			continue
 		}
-		free := max(maxPerGroup-g.inFlight, 0)
-		first, again := g.takeDueOrProbe(min(maxNew-len(batch), free), min(maxRetries-len(retries), free), callsPerBatch)
-		g.inFlight += len(first) + len(again)
+		wait = min(wait, g.wakeRestingLane(now))
+		first, again := g.takeDueOrProbe(q.limitToPlaces(lim.without(len(batch), len(retries)), g, p))
 		batch = append(batch, first...)
 		retries = append(retries, again...)
 	}
@@ -79,6 +78,42 @@ func (q *queue) takeDue(now time.Time, maxNew, maxRetries, maxPerGroup, callsPer
 		wait = min(wait, due.Sub(now))
 	}
 	return batch, retries, wait
+}
+
+// limitToPlaces returns the limits for one group. The caller holds mu.
+func (q *queue) limitToPlaces(lim sendLimits, g *sendGroup, p places) sendLimits {
+	taken := g.inFlight
+	if p.isPerGroup {
+		lim.firstAttempts = min(lim.firstAttempts, max(p.total-taken, 0))
+		lim.retries = min(lim.retries, max(p.total-taken, 0))
+	} else {
+		taken = q.inFlight()
+	}
+	lim.forBusyLanes = math.MaxInt
+	if q.keys.hasTenants {
+		lim.forBusyLanes = p.total - p.reserved - taken
+	}
+	return lim
+}
+
+// inFlight counts the deliveries that are being sent. The caller holds mu.
+func (q *queue) inFlight() (n int) {
+	for _, g := range q.keys.groups {
+		n += g.inFlight
+	}
+	return n
+}
+
+// endSending is called when a batch is no longer in flight. lanes has the lane from which each delivery was taken.
+func (q *queue) endSending(lanes []*lane) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for i, l := range lanes {
+		l.addInFlight(-1)
+		if i+1 == len(lanes) || lanes[i+1] != l {
+			l.refile()
+		}
+	}
 }
 
 // roundOf returns the round to which the next sending of a delivery belongs. The caller holds mu.
@@ -91,7 +126,9 @@ func (q *queue) roundOf(d *queuedDelivery) model.Round {
 func (q *queue) endProbe(batch []*queuedDelivery) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	batch[0].endProbe()
+	for _, d := range batch {
+		d.endProbe()
+	}
 }
 
 // setAside applies a response from model.NewAsideError. For the other deliveries, such a response shows that the subscriber is
@@ -100,6 +137,9 @@ func (q *queue) setAside(d *queuedDelivery, f model.Failure) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.keys.defaultGroup.backoff.end(time.Now())
+	if l := q.keys.defaultGroup.lanes[d.lane.tenant]; l != nil {
+		l.endBackoff(time.Now())
+	}
 	q.keys.setAside(d, f)
 }
 
@@ -118,14 +158,21 @@ func (q *queue) requeue(d *queuedDelivery, update func() (due time.Time)) {
 	q.keys.requeue(d, update())
 }
 
-// requeueAndBackOff puts a batch back into the queue without counting a failed attempt, and pauses its group. It reports whether
-// the subscriber has been failing long enough to warn an operator.
-func (q *queue) requeueAndBackOff(batch []*queuedDelivery, reason error) (shouldWarn bool) {
+// requeueAndBackOff puts a batch back into the queue without counting a failed attempt, and pauses its group, or else its lane. It reports
+// whether the subscriber has been failing long enough to warn an operator.
+func (q *queue) requeueAndBackOff(batch []*queuedDelivery, reason error, onlyLane bool) (shouldWarn bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
-	b := &batch[0].group.backoff
+	l := batch[0].lane
+	b := &l.group.backoff
+	if onlyLane {
+		b.end(now) // the subscriber has responded
+		b = &l.backoff
+		l.isResting = true
+	}
 	b.recordResult(now, reason)
+	l.refile()
 	for _, d := range batch {
 		d.postponedAt = now
 		q.keys.requeue(d, b.until)
@@ -144,22 +191,25 @@ func (q *queue) pauseFor(g *sendGroup, pause time.Duration, reason error) {
 	}
 }
 
-// recordAcceptedDelivery ends a group's backoff, because the subscriber has accepted a delivery. It returns false if another group backs
-// off, or if the subscriber has requested a pause. If resetDelay is true, the next backoff starts with the shortest pause.
-func (q *queue) recordAcceptedDelivery(g *sendGroup, resetDelay bool) (ended bool) {
+// recordAcceptedDelivery ends the backoff of a lane and of its group, because the subscriber has accepted a delivery. It returns false if
+// others back off, or if the subscriber has requested a pause. If resetDelay is true, the next backoff starts with the shortest pause.
+func (q *queue) recordAcceptedDelivery(l *lane, resetDelay bool) (ended bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	g := l.group
 	g.acceptedAt = time.Now()
+	l.acceptedAt = g.acceptedAt
 	if resetDelay {
 		g.backoff.count = 0
 	}
 	g.backoff.end(g.acceptedAt)
+	l.endBackoff(g.acceptedAt)
 	return !q.anyGroupBacksOff()
 }
 
-// anyGroupBacksOff reports whether some deliveries wait for the subscriber to be available. The caller holds mu.
+// anyGroupBacksOff reports whether some deliveries wait for the subscriber to be available, if only for one tenant. The caller holds mu.
 func (q *queue) anyGroupBacksOff() bool {
-	return slices.ContainsFunc(q.keys.groups, func(g *sendGroup) bool { return g.backoff.isActive() })
+	return slices.ContainsFunc(q.keys.groups, func(g *sendGroup) bool { return g.backoff.isActive() || len(g.failing) > 0 })
 }
 
 // endBackoffIfEmpty ends the backoff of each empty group, for example after an operator has dropped all deliveries. Otherwise no
@@ -177,7 +227,7 @@ func (q *queue) endBackoffIfEmpty(now time.Time) bool {
 }
 
 // subscriberSeemsDown reports whether the subscriber seems to be unavailable, after it has postponed a whole batch. If so, the whole
-// group should back off. Otherwise only these deliveries fail, and each should back off alone.
+// group or lane should back off. Otherwise only these deliveries fail, and each should back off alone.
 //
 // A delivery is suspected if the subscriber postpones it twice, and accepts other deliveries in between. For a batch of one delivery,
 // one such observation is enough. A larger batch needs a second observation, because it may just have met a disk with space for only a
@@ -186,16 +236,21 @@ func (q *queue) endBackoffIfEmpty(now time.Time) bool {
 func (q *queue) subscriberSeemsDown(sent []*queuedDelivery) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	g := sent[0].group
-	hasLongAcceptedNothing := len(q.keys.byKey) > 1 && time.Since(g.acceptedAt) >= suspectSubscriberAfter
+	a := q.keys.availabilityOf(sent[0])
+	hasOtherKeys := len(q.keys.byKey) > 1
+	if q.keys.backsOffByTenant {
+		hasOtherKeys = sent[0].lane.size > len(q.keys.byKey[sent[0].Key])
+	}
+	hasLongAcceptedNothing := hasOtherKeys && time.Since(a.acceptedAt) >= suspectSubscriberAfter
 	isUnsuspected := func(d *queuedDelivery) bool {
-		isSuspectedNow := len(sent) == 1 && d.acceptedOthersSincePostponing()
+		isSuspectedNow := len(sent) == 1 && q.keys.acceptedOthersSincePostponing(d)
 		return d.postponements == 0 && !isSuspectedNow
 	}
-	blamed := g.backoff.isActive() || hasLongAcceptedNothing || slices.ContainsFunc(sent, isUnsuspected)
-	if blamed && !sent[0].isProbe { // a failed probe shows nothing new about its deliveries
+	blamed := a.backoff.isActive() || hasLongAcceptedNothing || slices.ContainsFunc(sent, isUnsuspected)
+	isProbe := sent[0].probesGroup || sent[0].probesLane
+	if blamed && !isProbe { // a failed probe shows nothing new about its deliveries
 		for _, d := range sent {
-			if d.acceptedOthersSincePostponing() {
+			if q.keys.acceptedOthersSincePostponing(d) {
 				d.postponements++
 			}
 		}
@@ -223,7 +278,7 @@ func (q *queue) skipPauses() {
 // skipGroupPauses lets each group that backs off send its next probe at once. The caller holds mu.
 func (q *queue) skipGroupPauses() {
 	for _, g := range q.keys.groups {
-		g.backoff.skipPause()
+		g.skipPauses()
 	}
 }
 
@@ -247,14 +302,17 @@ func (q *queue) shortenWaits(by time.Duration, open int) (next time.Duration) {
 	}
 	heap.Init(&q.keys.scheduled)
 	q.keys.releaseScheduled(now)
-	hasUnread := q.keys.size != open
+	hasUnread := q.keys.size != open && len(q.keys.unread) == 0
+	for tenant := range q.keys.unread {
+		hasUnread = hasUnread || q.keys.sizeOf(tenant) == 0
+	}
 	for _, deliveries := range q.keys.byKey { // a poll leaves the rest of a busy key in the log
 		hasUnread = hasUnread && len(deliveries) < maxQueuedPerKey
 	}
 	for _, g := range q.keys.groups {
 		isPaused := g.backoff.remainingPause(now) > 0
 		awaitsRead := g == q.keys.defaultGroup && hasUnread
-		hasWork := len(g.due()) > 0 || awaitsRead
+		hasWork := g.hasDue() || awaitsRead
 		canSend := hasWork && !isPaused
 		if g.inFlight > 0 || canSend {
 			next = 0
@@ -263,10 +321,11 @@ func (q *queue) shortenWaits(by time.Duration, open int) (next time.Duration) {
 	return next
 }
 
+// isBackingOff reports whether a whole group backs off.
 func (q *queue) isBackingOff() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.anyGroupBacksOff()
+	return slices.ContainsFunc(q.keys.groups, func(g *sendGroup) bool { return g.backoff.isActive() })
 }
 
 // waitForBackoff waits until the current pause is over. It returns false if ctx ends first.

@@ -14,6 +14,9 @@ import (
 // ReadBatchSize is how many deliveries a reader reads from the log at once.
 const ReadBatchSize = 1024
 
+// maxIDsPerRead limits the rows that one search for a tenant's deliveries passes, because the relay sends nothing meanwhile.
+const maxIDsPerRead = 32 * ReadBatchSize
+
 // reader fills a subscriber's in-memory queue with the waiting and retrying deliveries from the event log. It is a cursorReader on
 // SQLite, and a pollReader on PostgreSQL.
 type reader interface {
@@ -116,14 +119,89 @@ func (r *cursorReader) onCommit(d model.Delivery) {
 	case q.keys.full():
 		q.behind = true
 	default:
-		q.keys.add(d)
+		if !r.leaveInLog(d) {
+			q.keys.add(d)
+		}
 		r.cursor = d.ID
 	}
 	q.mu.Unlock()
 	q.wakeDeliveryLoop()
 }
 
+// leaveInLog reports whether a delivery must stay in the log, because its tenant has no space or has earlier deliveries there. It then
+// notes the delivery for refillTenant. The caller holds queue.mu.
+func (r *cursorReader) leaveInLog(d model.Delivery) bool {
+	keys := r.queue.keys
+	tenant := keys.tenantOf(d.Key)
+	if keys.unread[tenant] == nil {
+		if keys.roomFor(tenant) > 0 {
+			return false
+		}
+		keys.unread[tenant] = &unreadRange{after: d.ID - 1}
+	}
+	keys.unread[tenant].last = d.ID
+	return true
+}
+
 func (r *cursorReader) fillQueue(ctx context.Context) (next time.Time) {
+	if next := r.refillTenant(ctx); !next.IsZero() {
+		r.readNewDeliveries(ctx)
+		return next
+	}
+	return r.readNewDeliveries(ctx)
+}
+
+// refillTenant reads one page of the deliveries that leaveInLog has noted. It returns when to call it again.
+func (r *cursorReader) refillTenant(ctx context.Context) (next time.Time) {
+	q := r.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	tenant, ok := q.keys.tenantToRefill(q.keys.needsRefillOf)
+	if !ok {
+		return time.Time{}
+	}
+	if q.readBackoff.remainingPause(time.Now()) > 0 {
+		return q.readBackoff.until
+	}
+	unread := q.keys.unread[tenant]
+	query := model.TenantRange{
+		Subscriber: r.subscriber, Tenant: tenant, After: unread.after, UpTo: min(unread.last, unread.after+maxIDsPerRead),
+		Limit: min(q.keys.roomFor(tenant), ReadBatchSize),
+	}
+	generation := r.generation
+	q.mu.Unlock()
+	open, err := r.cfg.Ports.Log.OpenOfTenant(ctx, query)
+	r.recordReadResult(ctx, err)
+	q.mu.Lock()
+	if err == nil && r.generation == generation {
+		r.addPageOfTenant(query, open)
+	}
+	return time.Now()
+}
+
+// addPageOfTenant queues the result of refillTenant's read. The caller holds queue.mu.
+func (r *cursorReader) addPageOfTenant(query model.TenantRange, open []model.Delivery) {
+	keys := r.queue.keys
+	unread := keys.unread[query.Tenant]
+	for _, d := range open {
+		if keys.full() {
+			return
+		}
+		if !r.alreadyQueued[d.ID] {
+			r.enqueue(d)
+		}
+		unread.after = d.ID
+	}
+	if len(open) < query.Limit {
+		unread.after = query.UpTo
+	}
+	if unread.after >= unread.last {
+		delete(keys.unread, query.Tenant)
+	}
+}
+
+// readNewDeliveries reads the log from the cursor on. While it passes a tenant's backlog, it lets the relay send after each page.
+func (r *cursorReader) readNewDeliveries(ctx context.Context) (next time.Time) {
 	q := r.queue
 	for {
 		q.mu.Lock()
@@ -142,6 +220,9 @@ func (r *cursorReader) fillQueue(ctx context.Context) (next time.Time) {
 		q.mu.Lock()
 		if err == nil && r.generation == generation {
 			r.addPage(open, skipTo, latest)
+		}
+		if len(q.keys.unread) > 0 {
+			next = time.Now()
 		}
 		q.mu.Unlock()
 	}
@@ -167,14 +248,16 @@ func (r *cursorReader) addPage(open []model.Delivery, skipTo, latest int64) {
 				reachedEnd = false
 				break
 			}
-			r.enqueue(d)
+			if !r.leaveInLog(d) {
+				r.enqueue(d)
+			}
 		}
 		r.cursor = d.ID
 	}
 	r.cursor = max(r.cursor, skipTo)
 	if reachedEnd {
 		r.cursor = max(r.cursor, latest)
-		if q.behind = r.latest != latest; !q.behind {
+		if q.behind = r.latest != latest; !q.behind && len(q.keys.unread) == 0 {
 			r.alreadyQueued = nil
 		}
 	}
@@ -203,11 +286,23 @@ func (r *cursorReader) onRetry(ids map[int64]bool) {
 	}
 	for id := range ids {
 		if !queued[id] {
-			r.cursor, q.behind, r.alreadyQueued = min(r.cursor, id-1), true, queued
+			r.rewind(id-1, queued)
 		}
 	}
 	q.mu.Unlock()
 	q.wakeDeliveryLoop()
+}
+
+// rewind makes the reader read the log again from an id on, and also all that it has left there. The caller holds queue.mu.
+func (r *cursorReader) rewind(after int64, queued map[int64]bool) {
+	q := r.queue
+	r.cursor = min(r.cursor, after)
+	for _, unread := range q.keys.unread {
+		r.cursor = min(r.cursor, unread.after)
+	}
+	clear(q.keys.unread)
+	q.behind = true
+	r.alreadyQueued = queued
 }
 
 func (r *cursorReader) onDrop(ids map[int64]bool) {

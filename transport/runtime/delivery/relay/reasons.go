@@ -12,8 +12,8 @@ import (
 	"holon/transport/runtime/delivery/model"
 )
 
-// pausedPrefix begins the reason of a delivery that waits because the relay backs off from its subscriber or topic. On PostgreSQL, the
-// sender saves such a reason for a delivery that has met the failure, and other nodes conclude that the rest waits too.
+// pausedPrefix begins the reason of a delivery that waits because the relay backs off from its subscriber, topic or tenant. On PostgreSQL,
+// the sender saves such a reason for a delivery that has met the failure, and other nodes conclude that the rest waits too.
 const pausedPrefix = "paused: "
 
 // waitReasons finds out why the deliveries to one subscriber wait. The log has the reason only for a delivery that has been sent.
@@ -22,8 +22,28 @@ type waitReasons struct {
 	subscriber string
 	// first has the oldest open delivery of each event key.
 	first map[string]model.Delivery
-	// pauses has the reasons for which the relay backs off, by topic. The empty topic stands for all.
-	pauses map[string]string
+	// pauses has the reasons for which the relay backs off.
+	pauses map[pauseScope]string
+}
+
+// pauseScope says which deliveries a pause holds. The empty topic stands for all. tenant counts only if isOneTenant is true.
+type pauseScope struct {
+	topic, tenant string
+	isOneTenant   bool
+}
+
+// scopesOf returns the scopes that include a delivery, the narrowest first.
+func scopesOf(topic, key string) []pauseScope {
+	tenant := tenantOfKey(key)
+	return []pauseScope{{topic, tenant, true}, {"", tenant, true}, {topic: topic}, {}}
+}
+
+// reason returns the reason of the deliveries that a pause holds.
+func (s pauseScope) reason(cause string) string {
+	if s.isOneTenant {
+		cause = describeTenant(s.tenant) + ": " + cause
+	}
+	return pausedPrefix + withTopic(s.topic, cause)
 }
 
 // ExplainWaits sets the reason of each waiting or retrying delivery in a list, unless its own last failure is the reason. It gives the
@@ -36,7 +56,7 @@ func (r *Relay) ExplainWaits(ctx context.Context, entries []model.Entry) {
 		}
 	}
 	for subscriber, list := range waiting {
-		w := waitReasons{relay: r, subscriber: subscriber, first: make(map[string]model.Delivery), pauses: make(map[string]string)}
+		w := waitReasons{relay: r, subscriber: subscriber, first: make(map[string]model.Delivery), pauses: make(map[pauseScope]string)}
 		w.explain(ctx, list)
 	}
 }
@@ -84,10 +104,9 @@ func (w *waitReasons) readLog(ctx context.Context, keys []string) error {
 	}
 	oldest, _, err := poller.Poll(ctx, query)
 	for _, d := range oldest {
-		if strings.HasPrefix(d.Reason, pausedPrefix+d.Topic+": ") {
-			w.pauses[d.Topic] = d.Reason
-		} else if isPauseReason(d.Reason) {
-			w.pauses[""] = d.Reason
+		scopes := scopesOf(d.Topic, d.Key)
+		if i := slices.IndexFunc(scopes, func(s pauseScope) bool { return strings.HasPrefix(d.Reason, s.reason("")) }); i >= 0 {
+			w.pauses[scopes[i]] = d.Reason
 		}
 	}
 	if s := w.relay.subscribers[w.subscriber]; s != nil {
@@ -118,17 +137,26 @@ func (w *waitReasons) readPauses(s *subscriberRelay) {
 		return
 	}
 	for _, g := range s.queue.keys.groups {
-		if g.backoff.isActive() && !g.isAside {
-			w.pauses[g.topic] = pauseReason(g, g.backoff.reason)
+		if !g.isAside {
+			w.addPause(pauseScope{topic: g.topic}, &g.backoff)
+			for tenant, l := range g.failing {
+				w.addPause(pauseScope{g.topic, tenant, true}, &l.backoff)
+			}
 		}
 	}
 	switch {
 	case state.IsPaused:
-		w.pauses[""] = pausedPrefix + state.Reason
+		w.pauses[pauseScope{}] = pausedPrefix + state.Reason
 	case s.publisher.sends.Closed():
-		w.pauses[""] = pausedPrefix + errHeld.Error()
+		w.pauses[pauseScope{}] = pausedPrefix + errHeld.Error()
 	case s.publisher.draining.Load():
-		w.pauses[""] = pausedPrefix + errDraining.Error()
+		w.pauses[pauseScope{}] = pausedPrefix + errDraining.Error()
+	}
+}
+
+func (w *waitReasons) addPause(scope pauseScope, b *backoff) {
+	if b.isActive() {
+		w.pauses[scope] = scope.reason(b.reason)
 	}
 }
 
@@ -136,7 +164,10 @@ func (w *waitReasons) readPauses(s *subscriberRelay) {
 func (w *waitReasons) reasonFor(e *model.Entry) string {
 	first, hasFirst := w.first[e.Event.Key]
 	hasOwnReason := e.Reason != "" && !isPauseReason(e.Reason)
-	pause := cmp.Or(w.pauses[e.Event.Topic], w.pauses[""])
+	var pause string
+	for _, scope := range scopesOf(e.Event.Topic, e.Event.Key) {
+		pause = cmp.Or(pause, w.pauses[scope])
+	}
 	switch {
 	case hasFirst && (first.EventID != e.Event.ID || first.Replay != e.Replay):
 		return "behind event " + first.EventID + " of its key"
@@ -151,12 +182,19 @@ func (w *waitReasons) reasonFor(e *model.Entry) string {
 	}
 }
 
-// pauseReason returns the reason of the deliveries in a group that backs off. It names the group's topic, if there is one.
-func pauseReason(g *sendGroup, cause string) string {
-	if g.topic == "" {
-		return pausedPrefix + cause
+// withTopic names the topic before a reason, if there is one.
+func withTopic(topic, reason string) string {
+	if topic == "" {
+		return reason
 	}
-	return pausedPrefix + g.topic + ": " + cause
+	return topic + ": " + reason
+}
+
+func describeTenant(id string) string {
+	if id == "" {
+		return "no tenant"
+	}
+	return "tenant " + id
 }
 
 func isPauseReason(reason string) bool { return strings.HasPrefix(reason, pausedPrefix) }

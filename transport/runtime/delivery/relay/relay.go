@@ -29,6 +29,8 @@ type Config struct {
 	Inlets                []string
 	// StagesEvents is true if the module's events pass through a staging table.
 	StagesEvents bool
+	// HasTenants is true if the module's event keys belong to tenants.
+	HasTenants bool
 	// Subscribers lists the subscribers of the module's topics. Topics has the sorted names of those topics for each subscriber.
 	Subscribers []contract.Subscriber
 	Topics      map[string][]string
@@ -100,6 +102,8 @@ func (r *Relay) SetInterceptor(fn func(context.Context, *model.Event) (bool, err
 func (r *Relay) addSubscriber(s contract.Subscriber, lim deliveryLimits) {
 	cfg, q := r.cfg, newQueue()
 	maxBacklog, isOutlet := cfg.Outlets[s.Name]
+	q.keys.hasTenants = cfg.HasTenants
+	q.keys.backsOffByTenant = cfg.HasTenants && !isOutlet // all tenants have the same receiver
 	if s.Retry == nil {
 		s.Retry = cfg.Settings.Retry
 	}
@@ -117,7 +121,7 @@ func (r *Relay) addSubscriber(s contract.Subscriber, lim deliveryLimits) {
 		}
 		if topics := cfg.Topics[s.Name]; len(topics) > 1 {
 			for _, topic := range topics {
-				q.keys.groups = append(q.keys.groups, &sendGroup{topic: topic})
+				q.keys.groups = append(q.keys.groups, newSendGroup(topic))
 			}
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/wake"
 )
 
@@ -85,6 +86,17 @@ func (a publishAttempt) allPostponed() bool {
 	})
 }
 
+// cut divides an attempt after its first n deliveries.
+func (a publishAttempt) cut(n int) (first, rest publishAttempt) {
+	first, rest = a, a
+	first.sent, rest.sent = a.sent[:n], a.sent[n:]
+	first.events, rest.events = a.events[:n], a.events[n:]
+	if a.failures != nil {
+		first.failures, rest.failures = a.failures[:n], a.failures[n:]
+	}
+	return first, rest
+}
+
 // waitsAside reports whether the response to a job comes from model.NewAsideError.
 func (a publishAttempt) waitsAside() bool {
 	return a.failures != nil && a.failures[0] != nil && model.FailureOf(a.failures[0]).Awaited() != ""
@@ -94,7 +106,10 @@ func (a publishAttempt) waitsAside() bool {
 // the result by sending the event again.
 func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 	instance, retryNowCalls := batch[0].instance, s.queue.retryNowCalls.Load()
-	group := batch[0].group // a job may leave it to wait aside
+	lanes := make([]*lane, len(batch)) // a job may leave its lane to wait aside
+	for i, d := range batch {
+		lanes[i] = d.lane
+	}
 	running, queued := s.send(ctx, batch, publishAttempt{instance: instance})
 	s.queue.endProbe(batch)
 	if s.queue.retryNowCalls.Load() != retryNowCalls { // the subscriber has appeared while the batch went to its old address
@@ -116,9 +131,7 @@ func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 		running, queued = s.send(ctx, running, publishAttempt{instance: instance})
 	}
 	s.dest.releaseInstance(instance)
-	s.queue.mu.Lock()
-	defer s.queue.mu.Unlock()
-	group.inFlight -= len(batch)
+	s.queue.endSending(lanes)
 }
 
 // waitForNextJobPoll waits until it is time to poll again for the results of events that the subscriber is still handling. It returns the
@@ -185,15 +198,40 @@ func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a publi
 		return nil, false
 	case a.err != nil:
 		s.cfg.Log.DebugContext(ctx, "could not reach a subscriber", "subscriber", s.subscriber, "err", a.err)
-		s.backOff(ctx, a.sent, "unreachable", a.err)
+		s.backOff(ctx, a.sent, "unreachable", a.err, false)
 		return nil, false
+	}
+	for len(a.sent) > 0 {
+		var part publishAttempt
+		part, a = a.cut(s.countFailingTogether(a.sent))
+		partRunning, partQueued := s.recordResponses(ctx, part)
+		running = append(running, partRunning...)
+		queued = partQueued
+	}
+	return running, queued
+}
+
+// countFailingTogether returns how many deliveries at the start of a batch share a backoff. A batch has those of each tenant in a row.
+func (s *sender) countFailingTogether(sent []*queuedDelivery) int {
+	if !s.queue.keys.backsOffByTenant {
+		return len(sent)
+	}
+	if i := slices.IndexFunc(sent, func(d *queuedDelivery) bool { return d.lane != sent[0].lane }); i >= 0 {
+		return i
+	}
+	return len(sent)
+}
+
+// recordResponses records the subscriber's responses to deliveries that share a backoff. Its results are those of send.
+func (s *sender) recordResponses(ctx context.Context, a publishAttempt) (running []*queuedDelivery, queued bool) {
+	switch {
 	case !a.allPostponed():
-		if s.queue.recordAcceptedDelivery(a.sent[0].group, s.dest.successResetsBackoff()) {
+		if s.queue.recordAcceptedDelivery(a.sent[0].lane, s.dest.successResetsBackoff()) {
 			s.subscriberDown.RecordRecovery(ctx)
 		}
 	case s.queue.subscriberSeemsDown(a.sent):
 		s.dest.onPostponed(a)
-		s.backOff(ctx, a.sent, "postponed", a.failures[0])
+		s.backOff(ctx, a.sent, "postponed", a.failures[0], s.queue.keys.backsOffByTenant)
 		return nil, false
 	}
 	for i, d := range a.sent {
@@ -217,7 +255,7 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 	events, err := s.loadEvents(ctx, batch)
 	s.loadOutage.RecordResult(context.Background(), "could not read events", err) //nolint:contextcheck // the end of ctx is a failure too
 	if err != nil {
-		s.backOff(ctx, batch, "unreachable", fmt.Errorf("could not read events: %w", err))
+		s.backOff(ctx, batch, "unreachable", fmt.Errorf("could not read events: %w", err), false)
 		return nil
 	}
 	messages := make([]*message.Message, 0, len(batch))
@@ -333,13 +371,16 @@ func (s *sender) loadEvents(ctx context.Context, batch []*queuedDelivery) ([]*mo
 	return events, err
 }
 
-// backOff puts a batch back into the queue without counting a failed attempt, and pauses the queue. outcome, such as "unreachable", is
-// the label under which the metrics count the batch.
-func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome string, reason error) {
+// backOff puts a batch back into the queue without counting a failed attempt, and pauses its group, or only its lane. outcome, such as
+// "unreachable", is the label under which the metrics count the batch.
+func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome string, reason error, onlyLane bool) {
 	s.recorder.metrics.countOutcome(outcome, len(batch))
-	s.recorder.savePause(batch[0], reason)
-	if s.queue.requeueAndBackOff(batch, reason) && s.subscriberDown.RecordFailure(reason) {
+	s.recorder.savePause(batch[0], reason, onlyLane)
+	if s.queue.requeueAndBackOff(batch, reason, onlyLane) && s.subscriberDown.RecordFailure(reason) {
 		attrs := []any{"subscriber", s.subscriber, "err", reason}
+		if onlyLane {
+			attrs = tenancy.LogAttrs(batch[0].Key, attrs...)
+		}
 		if !s.cfg.reaches(s.subscriber) {
 			attrs = append(attrs, "hint", "start a node of its module; if one runs, check that it has joined this node (holon members)")
 		}
@@ -361,8 +402,8 @@ func (s *sender) honorRequestedPause(ctx context.Context, a publishAttempt) {
 	if pause <= 0 {
 		return
 	}
-	s.recorder.savePause(refused, reason)
-	s.queue.pauseFor(a.sent[0].group, pause, reason)
+	s.recorder.savePause(refused, reason, false)
+	s.queue.pauseFor(a.sent[0].lane.group, pause, reason)
 	if pause > maxPause && s.subscriberDown.RecordFailure(reason) {
 		s.cfg.Log.WarnContext(ctx, "a subscriber has requested a pause, so its events wait", "subscriber", s.subscriber, "pause", pause, "err", reason,
 			"hint", "to end the pause: holon events retry --subscriber "+s.subscriber)

@@ -1,123 +1,179 @@
 package relay
 
 import (
+	"cmp"
+	"fmt"
+	"maps"
 	"slices"
 	"time"
 )
 
-// sendGroup has the due deliveries that back off together. A subscriber with jobs has a group for each topic, because each job may depend
-// on another provider. Any other subscriber has one group. The runs of a flow share a topic, but not their providers, so those that have met
-// an outage wait aside in a group for each service. queue.mu guards the fields.
+// tenantProbeInterval spaces the probes of different tenants, so that thousands of failing tenants cost no more than a few hundred. An
+// accepted probe lets the next tenant go at once.
+const tenantProbeInterval = 50 * time.Millisecond
+
+// sendGroup has the due deliveries that share a limit, and a backoff. A subscriber with jobs has a group for each topic, because each job
+// may depend on another provider. Any other subscriber has one group. The runs of a flow share a topic, but not their providers, so those
+// that have met an outage wait aside in a group for each service. queue.mu guards the fields.
 //
-// A group backs off while the subscriber accepts none of its deliveries, for example because its disk is full or its module does not run.
-// Otherwise each event would fail separately, and cost a rolled back transaction. During the backoff the group only sends a probe from time
-// to time: a few deliveries that test whether the subscriber is back. As soon as one of them is accepted, sending continues at full speed.
+// Each tenant has a lane in the group, and the lanes take turns. If the subscriber cannot be reached, the whole group backs off. If it
+// postpones a tenant's deliveries, only that lane does.
 type sendGroup struct {
+	availability
 	// topic is empty unless the group is that of one topic. isAside is true if it is that of one service.
-	topic                  string
-	isAside                bool
-	firstAttempts, retries dueDeliveryList
-	backoff                backoff
-	// acceptedAt is when the subscriber last accepted a delivery.
-	acceptedAt time.Time
-	// size counts the group's deliveries in memory, due or not, and inFlight those that are being sent. probes counts the running Publish
-	// calls that are probes.
-	size, inFlight, probes int
+	topic   string
+	isAside bool
+	// lanes has the tenants with deliveries in memory, and failing those of them that back off.
+	lanes, failing map[string]*lane
+	// withFirstAttempts and withRetries have the lanes with such deliveries due, except for those in resting, which wait for their next
+	// probe. No lane leaves resting before nextProbeAt.
+	withFirstAttempts, withRetries, resting laneHeap
+	nextProbeAt                             time.Time
+	// lastTurn is the highest lane.turn.
+	lastTurn int64
+	// size counts the group's deliveries in memory, due or not, and inFlight those that are being sent.
+	size, inFlight int
 }
 
-// markDue makes a delivery at the front of its key's queue ready to send.
-func (g *sendGroup) markDue(d *queuedDelivery) {
-	d.snoozed = false
-	d.jitter = 0
-	if d.Attempts == 0 {
-		g.firstAttempts.add(d)
-		return
+func newSendGroup(topic string) *sendGroup {
+	return &sendGroup{
+		topic: topic, lanes: make(map[string]*lane), failing: make(map[string]*lane),
+		withFirstAttempts: laneHeap{slot: 0, less: (*lane).goesBefore},
+		withRetries:       laneHeap{slot: 1, less: (*lane).goesBefore},
+		resting:           laneHeap{slot: 2, less: (*lane).probesBefore},
 	}
-	g.retries.add(d)
 }
 
-// due returns the deliveries that are ready to send.
-func (g *sendGroup) due() []*queuedDelivery {
-	return slices.Concat(g.firstAttempts.regular, g.firstAttempts.postponed, g.retries.regular, g.retries.postponed)
-}
-
-// takeDueOrProbe returns at most maxNew first attempts and maxRetries retries that are due.
-//
-// During a backoff it returns only a probe. The first probes are single deliveries. But a single event might always fail. So after a long
-// backoff, a probe has up to BatchSize first attempts, which take callsPerBatch Publish calls, plus some retries. Each probe takes other
-// deliveries, so a new event waits until those before it have had their turn. Such probing costs some tens of rolled back transactions
-// every ten seconds.
-func (g *sendGroup) takeDueOrProbe(maxNew, maxRetries, callsPerBatch int) (batch, retries []*queuedDelivery) {
-	switch {
-	case !g.backoff.isActive():
-		return g.firstAttempts.take(maxNew), g.retries.take(maxRetries)
-	case g.backoff.hasManyFailures() && g.probes < callsPerBatch:
-		batch = g.firstAttempts.take(min(maxNew, BatchSize))
-		retries = g.retries.take(maxRetries)
-	case g.probes == 0:
-		if batch = g.firstAttempts.take(min(maxNew, 1)); len(batch) == 0 {
-			retries = g.retries.take(min(maxRetries, 1))
-		}
+// laneOf returns the lane of a tenant, to which the caller then adds a delivery.
+func (g *sendGroup) laneOf(tenant string) *lane {
+	if g.lanes[tenant] == nil {
+		g.lastTurn++
+		g.lanes[tenant] = &lane{group: g, tenant: tenant, turn: g.lastTurn}
 	}
-	for _, d := range slices.Concat(batch[:min(len(batch), 1)], retries) { // the first delivery of each Publish
-		if !d.isProbe { // the delivery may be back in the queue before its last probe has ended
-			d.isProbe = true
-			g.probes++
-		}
+	return g.lanes[tenant]
+}
+
+// sendLimits says how many deliveries may be put in flight.
+type sendLimits struct {
+	firstAttempts, retries int
+	// forBusyLanes is how many may be put in flight before the remaining places are kept for tenants that have none.
+	forBusyLanes int
+	// callsPerBatch is how many Publish calls BatchSize deliveries take.
+	callsPerBatch int
+}
+
+// without returns what is left of the limits after some deliveries were taken.
+func (l sendLimits) without(firstAttempts, retries int) sendLimits {
+	l.firstAttempts -= firstAttempts
+	l.retries -= retries
+	l.forBusyLanes -= firstAttempts + retries
+	return l
+}
+
+// takeDueOrProbe returns deliveries that are due, which then count as in flight. During a backoff it returns only a probe.
+func (g *sendGroup) takeDueOrProbe(lim sendLimits) (batch, retries []*queuedDelivery) {
+	batch, retries = g.takeInTurns(g.limitToProbe(lim, 1, g.withFirstAttempts.Len() > 0))
+	for _, d := range g.probesAmong(batch, retries) {
+		g.beginProbe(&d.probesGroup)
 	}
 	return batch, retries
 }
 
-// postponedShare reserves every fourth send for deliveries that the subscriber has postponed before. It applies while both postponed
-// and other deliveries are ready to send.
-const postponedShare = 4
-
-// dueDeliveryList has the deliveries that are ready to send, in the order in which they became due. Postponed deliveries are in a separate
-// list, because they may fail again and must not block the others. They still get a share of the sends, because their problem may be
-// over.
-type dueDeliveryList struct {
-	regular, postponed []*queuedDelivery
-	taken              int
-}
-
-func (l *dueDeliveryList) add(d *queuedDelivery) {
-	if d.postponedAt.IsZero() {
-		l.regular = append(l.regular, d)
-		return
+// takeInTurns gives each lane at most one turn, and an equal share of the batch.
+func (g *sendGroup) takeInTurns(lim sendLimits) (batch, retries []*queuedDelivery) {
+	var served []*lane
+	for l := g.nextLane(lim); l != nil; l = g.nextLane(lim) {
+		share := lim
+		share.firstAttempts = divideRoundingUp(lim.firstAttempts, max(g.withFirstAttempts.Len(), 1))
+		share.retries = divideRoundingUp(lim.retries, max(g.withRetries.Len(), 1))
+		g.withFirstAttempts.set(l, false)
+		g.withRetries.set(l, false)
+		first, again := l.takeDueOrProbe(share)
+		lim = lim.without(len(first), len(again))
+		batch = append(batch, first...)
+		retries = append(retries, again...)
+		served = append(served, l)
 	}
-	l.postponed = append(l.postponed, d)
+	for _, l := range served {
+		g.lastTurn++
+		l.turn = g.lastTurn
+		l.refile()
+	}
+	return batch, retries
 }
 
-// take removes and returns up to limit deliveries.
-func (l *dueDeliveryList) take(limit int) []*queuedDelivery {
-	out := make([]*queuedDelivery, 0, min(limit, len(l.regular)+len(l.postponed)))
-	for len(out) < cap(out) {
-		from := &l.regular
-		if len(l.postponed) > 0 && (len(l.regular) == 0 || l.taken%postponedShare == postponedShare-1) {
-			from = &l.postponed
+// nextLane returns the lane whose turn it is, or nil if the limits allow none to send.
+func (g *sendGroup) nextLane(lim sendLimits) (next *lane) {
+	if lim.retries > 0 {
+		next = g.withRetries.first()
+	}
+	if l := g.withFirstAttempts.first(); lim.firstAttempts > 0 && l != nil && (next == nil || l.goesBefore(next)) {
+		next = l
+	}
+	if next != nil && next.inFlight > 0 && lim.forBusyLanes <= 0 {
+		return nil
+	}
+	return next
+}
+
+// wakeRestingLane lets the next lane probe if its time has come. It returns the time until another lane may follow.
+func (g *sendGroup) wakeRestingLane(now time.Time) (wait time.Duration) {
+	for l := g.resting.first(); l != nil; l = g.resting.first() {
+		if wait = max(l.backoff.remainingPause(now), g.nextProbeAt.Sub(now)); wait > 0 {
+			return wait
 		}
-		l.taken++
-		d := popFront(from)
-		d.isInFlight = true
-		d.waitsAside = false
-		d.hasNews = false
-		out = append(out, d)
+		g.nextProbeAt = now.Add(tenantProbeInterval)
+		l.isResting = false
+		l.refile()
 	}
-	return out
+	return RecheckInterval
 }
 
-// remove removes the deliveries for which gone returns true.
-func (l *dueDeliveryList) remove(gone func(*queuedDelivery) bool) {
-	l.regular = slices.DeleteFunc(l.regular, gone)
-	l.postponed = slices.DeleteFunc(l.postponed, gone)
+// skipPauses lets the group and each of its lanes send their next probes at once.
+func (g *sendGroup) skipPauses() {
+	g.backoff.skipPause()
+	for _, l := range g.failing {
+		l.isResting = false
+		l.refile()
+		l.backoff.skipPause()
+	}
 }
 
-// popFront removes and returns the first element of a slice.
-func popFront(list *[]*queuedDelivery) *queuedDelivery {
-	d := (*list)[0]
-	(*list)[0] = nil
-	if *list = (*list)[1:]; len(*list) == 0 {
-		*list = nil // releases the underlying array
+// hasDue reports whether a lane that does not rest has deliveries that are ready to send.
+func (g *sendGroup) hasDue() bool { return g.withFirstAttempts.Len()+g.withRetries.Len() > 0 }
+
+// due returns the deliveries that are ready to send, including those of resting lanes.
+func (g *sendGroup) due() (all []*queuedDelivery) {
+	for _, l := range g.lanes {
+		all = append(all, slices.Concat(l.firstAttempts.regular, l.firstAttempts.postponed, l.retries.regular, l.retries.postponed)...)
 	}
-	return d
+	return all
 }
+
+// removeDue removes the due deliveries for which gone returns true.
+func (g *sendGroup) removeDue(gone func(*queuedDelivery) bool) {
+	for _, l := range g.lanes {
+		l.removeDue(gone)
+	}
+}
+
+// fillRelayState shows the group's backoff in s, or else that of the tenant which has been failing longest.
+func (g *sendGroup) fillRelayState(s *RelayState) {
+	switch {
+	case g.backoff.isActive():
+		g.backoff.fillRelayState(s)
+		s.Reason = withTopic(g.topic, s.Reason)
+	case len(g.failing) > 0:
+		l := slices.MinFunc(slices.Collect(maps.Values(g.failing)), func(a, b *lane) int {
+			return cmp.Or(a.backoff.since.Compare(b.backoff.since), cmp.Compare(a.tenant, b.tenant))
+		})
+		l.backoff.fillRelayState(s)
+		who := describeTenant(l.tenant)
+		if len(g.failing) > 1 {
+			who += fmt.Sprintf(" and %d more", len(g.failing)-1)
+		}
+		s.Reason = withTopic(g.topic, who+": "+s.Reason)
+	}
+}
+
+func divideRoundingUp(n, by int) int { return n/by + min(n%by, 1) }

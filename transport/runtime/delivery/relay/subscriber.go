@@ -209,8 +209,10 @@ func (r *subscriberRelay) takeDue(now time.Time) (batch, retries []*queuedDelive
 	if maxNew = min(maxNew, r.batchSize, r.capacity); len(r.sendSlots) == cap(r.sendSlots) {
 		maxNew = 0
 	}
-	maxPerGroup := r.dest.maxInFlightPerGroup()
-	batch, retries, wait = q.takeDue(now, maxNew, min(maxRetries, cap(r.retrySlots)-len(r.retrySlots)), maxPerGroup, max(BatchSize/r.batchSize, 1))
+	lim := sendLimits{
+		firstAttempts: maxNew, retries: min(maxRetries, cap(r.retrySlots)-len(r.retrySlots)), callsPerBatch: max(BatchSize/r.batchSize, 1),
+	}
+	batch, retries, wait = q.takeDue(now, lim, r.dest.places())
 	r.capacity -= len(batch)
 	r.dest.reserveCapacity(now, batch, retries)
 	return batch, retries, wait
@@ -288,7 +290,8 @@ func (r *subscriberRelay) repairAfterRestore(ctx context.Context) {
 type RelayState struct {
 	Module     string `json:"module"`
 	Subscriber string `json:"subscriber"`
-	// IsPaused is true while deliveries are paused, because the subscriber or the module's own store is unavailable.
+	// IsPaused is true while deliveries are paused, because the subscriber or the module's own store is unavailable. If that is so
+	// only for some tenants, Reason names one of them.
 	IsPaused bool `json:"resting"`
 	// Since is when deliveries to the subscriber were paused, and Reason is the last error. Until is the time of the next try. If
 	// Until is zero, the relay tries once a second.
@@ -305,13 +308,9 @@ func (r *subscriberRelay) state() RelayState {
 	s := r.stateOfStore()
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
-	for _, g := range r.queue.keys.groups {
-		if !r.reader.deliversAnyKeys() { // then no event waits for this node
-			break
-		}
-		g.backoff.fillRelayState(&s)
-		if g.backoff.isActive() && g.topic != "" {
-			s.Reason = g.topic + ": " + s.Reason
+	if r.reader.deliversAnyKeys() { // otherwise no event waits for this node
+		for _, g := range r.queue.keys.groups {
+			g.fillRelayState(&s)
 		}
 	}
 	r.dest.fillRelayState(&s)
@@ -351,7 +350,7 @@ func (r *subscriberRelay) traffic(lastBacklog model.Backlog) Traffic {
 	q := r.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !q.behind && !r.cfg.Ports.Shared { // the queue has all open deliveries, and is newer than the count
+	if !q.behind && len(q.keys.unread) == 0 && !r.cfg.Ports.Shared { // the queue has all open deliveries, and is newer than the count
 		if t.Open = q.keys.size; t.Open == 0 {
 			t.Oldest = time.Time{}
 		}

@@ -1,0 +1,76 @@
+package relay
+
+import "holon/transport/runtime/tenancy"
+
+// This file divides the memory of a subscriber's queue among tenants, so that the reader gets past one tenant's backlog.
+//
+// Any tenant may use the first half of the queue. Beyond that, a tenant may have a small share of what is still free. Its further
+// deliveries stay in the log, and the reader comes back for them when the tenant has space again. So the queue is full only when some
+// hundred tenants each have a backlog.
+
+// freeSpaceShares is the number by which the free space is divided for one tenant's share.
+const freeSpaceShares = 128
+
+// unreadRange has the ids between which the reader has left a tenant's deliveries in the log. after is exclusive. last is inclusive, and
+// known only on SQLite.
+type unreadRange struct{ after, last int64 }
+
+// tenantOf returns the ID of the tenant of an event key, or "".
+func (q *keyQueues) tenantOf(key string) string {
+	if !q.hasTenants {
+		return ""
+	}
+	return tenantOfKey(key)
+}
+
+func tenantOfKey(key string) string {
+	_, t := tenancy.Split(key)
+	return t.ID
+}
+
+// sizeOf counts a tenant's deliveries in memory.
+func (q *keyQueues) sizeOf(tenant string) (size int) {
+	for _, g := range q.groups {
+		if l := g.lanes[tenant]; l != nil {
+			size += l.size
+		}
+	}
+	return size
+}
+
+// roomFor returns how many more deliveries of a tenant may be queued.
+func (q *keyQueues) roomFor(tenant string) int {
+	free := max(q.limit-q.size, 0)
+	if !q.hasTenants {
+		return free
+	}
+	share := divideRoundingUp(free, freeSpaceShares)
+	return max(free-q.limit/2, share-q.sizeOf(tenant), 0)
+}
+
+// needsRefill reports whether the queues have so much space that a read of the log is worthwhile.
+func (q *keyQueues) needsRefill() bool {
+	if q.hasTenants {
+		return !q.full() && q.limit-q.size >= q.pageSpace()
+	}
+	return q.size <= q.limit/2
+}
+
+// needsRefillOf is like needsRefill, for a tenant in q.unread.
+func (q *keyQueues) needsRefillOf(tenant string) bool {
+	room := q.roomFor(tenant)
+	return room > 0 && room >= min(q.sizeOf(tenant), q.pageSpace())
+}
+
+// pageSpace is ReadBatchSize, or less if a test has lowered the limit.
+func (q *keyQueues) pageSpace() int { return q.limit * ReadBatchSize / maxQueued }
+
+// tenantToRefill returns a tenant in q.unread for which isDue returns true. It prefers the one with the fewest deliveries in memory.
+func (q *keyQueues) tenantToRefill(isDue func(tenant string) bool) (tenant string, ok bool) {
+	for other := range q.unread {
+		if isDue(other) && (!ok || q.sizeOf(other) < q.sizeOf(tenant)) {
+			tenant, ok = other, true
+		}
+	}
+	return tenant, ok
+}
