@@ -12,6 +12,7 @@ import (
 
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/delivery/relay"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
 )
@@ -23,6 +24,8 @@ const (
 	countInterval, busyCountInterval = 5 * time.Second, 200 * time.Millisecond
 	busyEventCount                   = 50
 	countPauseFactor                 = 20
+	// A tenant is to blame for a full backlog if it has a hundredth of the limit. The other tenants may go on to twice the limit.
+	blamedShare, blamelessLimitFactor = 100, 2
 )
 
 // backlogCounter keeps track of how many deliveries of a module are waiting. The outbox refuses new events when there are too many,
@@ -35,6 +38,11 @@ type backlogCounter struct {
 	// open is the number of waiting and retrying deliveries that is compared with Settings.MaxBacklog. It excludes replays and
 	// deliveries to external systems (outlets). Between two counts of the log it is an estimate.
 	open atomic.Int64
+	// limit is Settings.MaxBacklog. blamed has the IDs of the tenants that the limit stops. It is nil unless the module has tenants, and
+	// the last count has found the backlog half full.
+	limit      int
+	hasTenants bool
+	blamed     atomic.Pointer[[]string]
 	// counted is the backlog as it was last counted in the database. It is nil before the first count.
 	counted atomic.Pointer[[]model.Backlog]
 	// arrived counts the deliveries that this node has created for messages from external systems. arrivedAtCount is a copy of that
@@ -60,6 +68,30 @@ func (c *backlogCounter) onPublished() {
 	if c.published.Add(1) == busyEventCount && c.slowWrites != nil {
 		wake.Notify(c.busy)
 	}
+}
+
+// isFullFor reports whether a backlog of open deliveries stops the new events of a tenant, which may be missing.
+func (c *backlogCounter) isFullFor(t tenancy.Tenant, open int64) bool {
+	if open < int64(c.limit) {
+		return false
+	}
+	blamed := c.blamed.Load()
+	isBlameless := t.ID != "" && blamed != nil && !slices.Contains(*blamed, t.ID)
+	return !isBlameless || open >= blamelessLimitFactor*int64(c.limit)
+}
+
+// findBlamedTenants updates c.blamed for a backlog of open deliveries.
+func (c *backlogCounter) findBlamedTenants(ctx context.Context, open int) error {
+	if !c.hasTenants || open < c.limit/2 {
+		c.blamed.Store(nil)
+		return nil
+	}
+	blamed, err := c.store.TenantsWithBacklog(ctx, c.limit/blamedShare)
+	if err != nil {
+		return fmt.Errorf("count the backlog of %s: %w", c.module, err)
+	}
+	c.blamed.Store(&blamed)
+	return nil
 }
 
 // isSharedAndEmpty reports whether the log is on PostgreSQL, and the last count has found no unfinished delivery.
@@ -155,15 +187,14 @@ func (c *backlogCounter) recount(ctx context.Context) error {
 		}
 	}
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	if began.Before(c.countBegan) { // a later count has overtaken this one
-		return nil
+	if !began.Before(c.countBegan) { // otherwise a later count has overtaken this one
+		c.countBegan = began
+		c.open.Store(int64(open))
+		c.arrivedAtCount.Store(arrived)
+		c.counted.Store(&backlog)
 	}
-	c.countBegan = began
-	c.open.Store(int64(open))
-	c.arrivedAtCount.Store(arrived)
-	c.counted.Store(&backlog)
-	return nil
+	c.mu.Unlock()
+	return c.findBlamedTenants(ctx, open)
 }
 
 // lastCount returns the backlog as it was last counted, or nil before the first count.

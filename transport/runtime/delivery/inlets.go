@@ -51,7 +51,7 @@ type ArrivalLog interface {
 // Receive publishes messages from an external system as events, in one transaction of its own, and skips duplicates. Like
 // [Outbox.Publish], it fails while too many deliveries are waiting or the disk is almost full.
 func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) error {
-	if err := o.checkCapacityAndCountRefusal(); err != nil {
+	if err := o.checkCapacityAndCountRefusal(tenancy.Tenant{}); err != nil {
 		return err
 	}
 	now := eventTime()

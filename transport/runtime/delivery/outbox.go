@@ -124,11 +124,12 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	o := &Outbox{
 		module: p.Module, tenant: p.Tenant, ports: store, settings: p.Settings, log: p.Log, metrics: p.Metrics, clock: cmp.Or(p.Clock, NewClock(p.Log)),
 		topics: make(map[string]*topic), refusedTotal: p.Metrics.refusedTotal.WithLabelValues(p.Module),
-		backlog: &backlogCounter{module: p.Module, store: store.Log, log: p.Log, busy: make(chan struct{}, 1), slowWrites: p.SlowWrites},
+		backlog: &backlogCounter{module: p.Module, store: store.Log, log: p.Log, busy: make(chan struct{}, 1), slowWrites: p.SlowWrites,
+			limit: p.Settings.MaxBacklog, hasTenants: p.Tenant != ""},
 	}
 	o.disk = newDiskMonitor(p, o.clock)
 	o.timers = &timerRunner{store: store.Timers, clock: o.clock, log: p.Log, changed: make(chan struct{}, 1), isLeader: o.IsLeader,
-		isDraining: func() bool { return o.relay.IsDraining() }, admit: o.checkCapacity, fire: o.publishTimer}
+		isDraining: func() bool { return o.relay.IsDraining() }, admit: o.checkCapacity, fire: o.publishTimer, hasTenants: p.Tenant != ""}
 	cfg := relay.Config{
 		Module: p.Module, Release: p.Release, Boot: p.Boot, Outlets: p.Outlets, Inlets: p.Inlets, Topics: make(map[string][]string),
 		Ports: store, Publisher: p.Publisher, Settings: p.Settings, Log: p.Log, HasTenants: p.Tenant != "",
@@ -338,7 +339,7 @@ func (o *Outbox) validateAndEncode(ctx context.Context, f contract.Fact) ([]byte
 		return nil, fmt.Errorf("publish %q: module %s has no such topic", f.Topic, o.module)
 	}
 	if callctx.CauseOf(ctx) == "" { // otherwise the caller is an event handler
-		if err := o.checkCapacityAndCountRefusal(); err != nil {
+		if err := o.checkCapacityAndCountRefusal(o.tenant.Of(ctx)); err != nil {
 			return nil, err
 		}
 	}
@@ -367,17 +368,17 @@ func EncodeFact(f contract.Fact) ([]byte, error) {
 }
 
 // checkCapacityAndCountRefusal returns an error if the backlog is full or the disk is low, and counts that refusal in the metrics.
-func (o *Outbox) checkCapacityAndCountRefusal() error {
-	err := o.checkCapacity()
+func (o *Outbox) checkCapacityAndCountRefusal(t tenancy.Tenant) error {
+	err := o.checkCapacity(t)
 	if err != nil {
 		o.refusedTotal.Inc()
 	}
 	return err
 }
 
-// checkCapacity returns an error if the backlog is full or the disk is low.
-func (o *Outbox) checkCapacity() error {
-	if open := o.backlog.open.Load(); open >= int64(o.settings.MaxBacklog) {
+// checkCapacity returns an error if the backlog is full for a tenant, which may be missing, or if the disk is low.
+func (o *Outbox) checkCapacity(t tenancy.Tenant) error {
+	if open := o.backlog.open.Load(); o.backlog.isFullFor(t, open) {
 		return backlogFullError("module %s refuses writes: %d of its deliveries are waiting (delivery.max_backlog)", o.module, open)
 	}
 	return o.disk.errorIfAlmostFull()
@@ -509,7 +510,7 @@ func (o *Outbox) Replay(ctx context.Context, subscriber, replayID string, f mode
 	if len(topics) == 0 {
 		return 0, nil
 	}
-	admit := o.checkCapacityAndCountRefusal
+	admit := func() error { return o.checkCapacityAndCountRefusal(tenancy.Tenant{}) }
 	if o.relay.IsOutlet(subscriber) { // an outlet's deliveries do not count towards the backlog
 		admit = o.disk.errorIfAlmostFull
 	}

@@ -1,14 +1,17 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/delivery/relay"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/wake"
 )
 
@@ -20,6 +23,11 @@ const (
 	maxTimerSleep = time.Minute
 	// timerRetryDelay is the pause after timers could not fire.
 	timerRetryDelay = time.Second
+	// During a burst of timers, the runner looks behind it for those of other tenants. It does so after lookBehindPause, or after
+	// lookBehindPauseFactor times as long as the last look took. One look passes the bursts of up to maxLookBehindBatches tenants.
+	lookBehindPause       = 250 * time.Millisecond
+	lookBehindPauseFactor = 4
+	maxLookBehindBatches  = 8
 )
 
 // timerRunner fires a module's timers when they are due.
@@ -30,9 +38,12 @@ type timerRunner struct {
 	clock  *Clock
 	log    *slog.Logger
 	// isLeader reports whether this node is the one that fires the module's timers. admit returns an error while the outbox refuses
-	// new events, and timers then wait.
+	// a tenant's new events, and its timers then wait.
 	isLeader, isDraining func() bool
-	admit                func() error
+	admit                func(tenancy.Tenant) error
+	// nextLookBehind is the earliest time for fireBehindBurst. It is used only if hasTenants is true.
+	hasTenants     bool
+	nextLookBehind time.Time
 	// fire publishes the event of a timer, in the transaction that deletes the timer.
 	fire func(context.Context, model.Timer) error
 	// changed wakes the timer loop when a timer may be due before the loop's next check.
@@ -79,14 +90,64 @@ func (r *timerRunner) fireDueTimers(ctx context.Context) (wait time.Duration, er
 		case len(due) == 0:
 			return min(max(next.Sub(now), 0), maxTimerSleep), nil
 		}
-		if err := r.admit(); err != nil {
-			return timerRetryDelay, err
+		err = r.fireAdmitted(ctx, due)
+		if r.hasTenants && len(due) == timerBatchSize && !time.Now().Before(r.nextLookBehind) {
+			err = cmp.Or(err, r.fireBehindBurst(ctx, due))
 		}
-		if err := r.store.Fire(ctx, due, r.fire); err != nil {
+		if err != nil {
 			return timerRetryDelay, err
 		}
 	}
 	return 0, nil
+}
+
+// fireAdmitted fires the timers of the tenants that may publish. It returns the refusal of any other.
+func (r *timerRunner) fireAdmitted(ctx context.Context, due []model.Timer) (refusal error) {
+	isAdmitted := make(map[string]bool)
+	for _, tenant := range tenantsOfTimers(due) {
+		err := r.admit(tenant)
+		isAdmitted[tenant.ID] = err == nil
+		refusal = cmp.Or(refusal, err)
+	}
+	admitted := slices.DeleteFunc(slices.Clone(due), func(t model.Timer) bool {
+		_, tenant := tenancy.Split(t.Key)
+		return !isAdmitted[tenant.ID]
+	})
+	if len(admitted) == 0 {
+		return refusal
+	}
+	return cmp.Or(r.store.Fire(ctx, admitted, r.fire), refusal)
+}
+
+// fireBehindBurst fires due timers of the tenants that have none in a full batch.
+func (r *timerRunner) fireBehindBurst(ctx context.Context, batch []model.Timer) (failure error) {
+	began := time.Now()
+	defer func() {
+		r.nextLookBehind = time.Now().Add(max(lookBehindPause, lookBehindPauseFactor*time.Since(began)))
+	}()
+	var served []string
+	for i := 0; i < maxLookBehindBatches && len(batch) == timerBatchSize; i++ {
+		for _, tenant := range tenantsOfTimers(batch) {
+			served = append(served, tenant.ID)
+		}
+		var err error
+		batch, err = r.store.DueTimersExcept(ctx, served, r.topics, r.clock.now(), timerBatchSize)
+		if err != nil {
+			return err
+		}
+		failure = cmp.Or(failure, r.fireAdmitted(ctx, batch))
+	}
+	return failure
+}
+
+// tenantsOfTimers returns each tenant of the timers once.
+func tenantsOfTimers(timers []model.Timer) (tenants []tenancy.Tenant) {
+	for _, t := range timers {
+		if _, tenant := tenancy.Split(t.Key); !slices.Contains(tenants, tenant) {
+			tenants = append(tenants, tenant)
+		}
+	}
+	return tenants
 }
 
 // wakeIfDueBeforeNextCheck wakes the timer loop if a new timer is due before the loop's next check.

@@ -216,6 +216,17 @@ func (s *eventStore) Backlog(ctx context.Context) ([]model.Backlog, error) {
 	return backlog, wrapError(err, "count deliveries")
 }
 
+const tenantsWithBacklogSQL = `SELECT %s FROM {deliveries} WHERE parked = 0 AND replay = '' AND NOT %s GROUP BY 1 HAVING count(*) >= $1`
+
+var selectTenantsWithBacklog = logSQL.addPerEngine(
+	fmt.Sprintf(tenantsWithBacklogSQL, tenantOfKeySQLite, isOutlet), fmt.Sprintf(tenantsWithBacklogSQL, tenantOfKeyPostgres, isOutlet))
+
+// TenantsWithBacklog returns the IDs of the tenants that have at least n open deliveries, not counting replays and outlets.
+func (s *eventStore) TenantsWithBacklog(ctx context.Context, n int) ([]string, error) {
+	tenants, err := queryRowsReadOnly(ctx, s.db, selectTenantsWithBacklog, func(r rowScanner, id *string) error { return r.Scan(id) }, n)
+	return tenants, wrapError(err, "count the deliveries of each tenant")
+}
+
 var (
 	deleteDeliveryRange = logSQL.addForSQLite(`DELETE FROM {deliveries} WHERE id BETWEEN ? AND ?`)
 	updateFailedSQLite  = logSQL.addForSQLite(`UPDATE {deliveries} SET attempts = ?, due = ?, parked = ?, reason = ? WHERE id = ?`)

@@ -35,6 +35,11 @@ var (
 		`SELECT `+timerColumns+` FROM {timers} WHERE due <= $1 AND instr($3, ',' || topic || ',') ORDER BY due, rowid LIMIT $2`,
 		`SELECT `+timerColumns+` FROM {timers} WHERE (due, topic, key) >= ($4, $5, $6) AND due <= $1
 			AND 0 < strpos($3, ',' || topic || ',') ORDER BY due, topic, key LIMIT $2`)
+	selectDueTimersExcept = logSQL.addPerEngine(
+		`SELECT `+timerColumns+` FROM {timers} WHERE due BETWEEN $4 AND $1 AND instr($3, ',' || topic || ',')
+			AND `+tenantOfKeySQLite+` NOT IN (SELECT value FROM json_each($5)) ORDER BY due, rowid LIMIT $2`,
+		`SELECT `+timerColumns+` FROM {timers} WHERE due BETWEEN $4 AND $1 AND 0 < strpos($3, ',' || topic || ',')
+			AND `+tenantOfKeyPostgres+` NOT IN (SELECT json_array_elements_text($5::json)) ORDER BY due, topic, key LIMIT $2`)
 	selectMatchingTimers = logSQL.addPerEngine(
 		`SELECT `+timerColumns+` FROM {timers} WHERE ($1 = '' OR topic = $1) AND `+tenancy.MatchesSQL("$2", "key")+`
 			ORDER BY due, rowid LIMIT $3`,
@@ -119,6 +124,13 @@ func (s *timerStore) DueTimers(ctx context.Context, topics []string, dueBy time.
 		next = fromUnixMicros(first.Int64)
 	}
 	return due, next, nil
+}
+
+// DueTimersExcept is like DueTimers, and leaves out the tenants with the given IDs.
+func (s *timerStore) DueTimersExcept(ctx context.Context, tenants, topics []string, dueBy time.Time, limit int) ([]model.Timer, error) {
+	due, err := queryRowsReadOnly(ctx, s.db, selectDueTimersExcept, scanTimer,
+		dueBy.UnixMicro(), limit, joinAndEncloseInCommas(topics...), s.db.timerFloor.current(), jsonArray(tenants))
+	return due, wrapError(err, "read timers")
 }
 
 // readDue returns a batch of due timers. On PostgreSQL it begins at the position from.

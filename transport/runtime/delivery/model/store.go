@@ -50,6 +50,9 @@ type LogPort interface {
 	// Backlog counts the unfinished deliveries of each subscriber.
 	Backlog(ctx context.Context) ([]Backlog, error)
 
+	// TenantsWithBacklog returns the IDs of the tenants that have at least n open deliveries, not counting replays and outlets.
+	TenantsWithBacklog(ctx context.Context, n int) ([]string, error)
+
 	// Forget deletes old events from the log: up to limit events that are older than before and have no unfinished delivery. It
 	// returns their number.
 	Forget(ctx context.Context, before time.Time, limit int) (int, error)
@@ -184,6 +187,8 @@ type TimerPort interface {
 	// DueTimers returns up to limit timers of the topics whose due time is not later than the argument by, earliest first. The timers of
 	// other topics are left to the release that has them. next is the due time of the earliest timer that is not due yet.
 	DueTimers(ctx context.Context, topics []string, by time.Time, limit int) (due []Timer, next time.Time, err error)
+	// DueTimersExcept is like DueTimers, and leaves out the tenants with the given IDs. It may have to read all their due timers.
+	DueTimersExcept(ctx context.Context, tenants, topics []string, by time.Time, limit int) ([]Timer, error)
 	// Fire deletes the given timers and calls fn with the stored version of each, all in one transaction. It skips a timer that was
 	// rescheduled or canceled since it was read.
 	Fire(ctx context.Context, due []Timer, fn func(context.Context, Timer) error) error
