@@ -15,7 +15,7 @@ import (
 	"holon/transport/contract"
 )
 
-// Complete returns a copy of the modules with the Needs, Subscribers and watched topics that follow from their parts.
+// Complete returns a copy of the modules with the Needs, Subscribers, topics and watched topics that follow from their parts.
 //
 // To Needs it adds each module whose client a constructor takes, unless the parameter is optional or the module is in Uses. It removes a
 // name that is also in Uses, if no module in all has that name.
@@ -29,6 +29,7 @@ func Complete(all []Module) []Module {
 		out[i].RouteWatches = AddTopics(m.RouteWatches, watchedByRoutes...)
 		out[i].Needs = clients.needsOf(m, clients.offers[i])
 		out[i].Subscribers = activeSubscribers(all, m.Subscribers)
+		out[i] = withTenantSchedules(all, out[i], clients.offers[i])
 	}
 	return out
 }

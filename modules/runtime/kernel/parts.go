@@ -108,9 +108,11 @@ func joinStateProviders(a, b events.StateProvider) events.StateProvider {
 // module's own code takes the database.
 type recordsDB struct{ *moduledb.DB }
 
-func newScheduler(db recordsDB, releases *release.Store, list []schedule.Schedule, c *ScheduleClock, log *slog.Logger) (*scheduler.Scheduler, error) {
+func newScheduler(db recordsDB, o *delivery.Outbox, releases *release.Store, list []schedule.Schedule, c *ScheduleClock, log *slog.Logger,
+) (*scheduler.Scheduler, error) {
 	scheduler, err := scheduler.New(db.DB, list, log, c.Now)
 	if err == nil {
+		scheduler.PublishThrough(o)
 		releases.AddSchedules(scheduler, list)
 	}
 	return scheduler, err

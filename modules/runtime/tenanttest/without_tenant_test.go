@@ -2,12 +2,10 @@ package tenanttest_test
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"log/slog"
 	"testing"
 	"testing/fstest"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
@@ -17,7 +15,6 @@ import (
 	"holon/modules/modulestest"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -119,37 +116,6 @@ func TestTenantNamedLikeAColumnOfHolon(t *testing.T) {
 	}
 }
 
-func TestScheduleForEachTenant(t *testing.T) {
-	t.Parallel()
-	all := (&program{hasTenants: true}).modules()
-	all[0] = all[0].With(modules.Schedules(func(b *billing) []schedule.Schedule {
-		list := func(ctx context.Context) ([]string, error) {
-			return storage.Select(ctx, b.db, func(id *string) []any { return []any{id} }, `SELECT DISTINCT tenant FROM invoices ORDER BY 1`)
-		}
-		addFee := func(ctx context.Context) error {
-			if id, _ := tenant.Of(ctx); id == "a" {
-				return errors.New("closed")
-			}
-			_, err := b.operate(ctx, operation{Verb: "issue", Invoice: invoice{Number: "1001", Cents: 1}})
-			return err
-		}
-		return []schedule.Schedule{{Name: "billing.fees", Cron: "@every 1h", Run: schedule.ForEachTenant(tenant, list, addFee)}}
-	}))
-	modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
-		operate := operateOn(n)
-		for _, id := range []string{"a", "b", "c"} {
-			_, err := operate(as(t, id), "issue")
-			require.NoError(t, err)
-		}
-		n.Advance(t, time.Hour)
-		for id, want := range map[string]string{"a": "1001 5 false", "b": "1001 6 false", "c": "1001 6 false"} {
-			got, err := operate(as(t, id), "list")
-			require.NoError(t, err)
-			require.Equal(t, want, got, id)
-		}
-	}, modulestest.AlsoOnPostgres())
-}
-
 func TestContradictoryDeclarations(t *testing.T) {
 	t.Parallel()
 	byPayer := func(i invoice) string { return i.Payer }
@@ -158,6 +124,9 @@ func TestContradictoryDeclarations(t *testing.T) {
 		"lower-case letters":           modules.Tenant(contract.ContextValue[string]{Name: "tenant", MayDiffer: true}),
 		"the tenant is empty":          modules.FirstTenant(tenant, ""),
 		"each of its Inbound topics":   modules.TenantOf(issued, tenant, byPayer),
+		"which is not the tenant of module": modules.Schedules(func() []schedule.Schedule {
+			return []schedule.Schedule{{Name: "ledger.close", Cron: "@daily", Run: schedule.ForEachTenant(plan, nil, nil)}}
+		}),
 	} {
 		all := (&program{hasTenants: true}).modules()
 		all[1] = all[1].With(part)

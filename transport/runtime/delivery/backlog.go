@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/delivery/relay"
 	"holon/transport/runtime/tenancy"
@@ -221,6 +222,19 @@ func (c *backlogCounter) warnOfUnknownSubscribers() {
 				"deliveries", b.Open+b.Parked, "hint", "holon events drop --subscriber "+b.Subscriber)
 		}
 	}
+}
+
+type noCapacityCheckKey struct{}
+
+// WithoutCapacityCheck returns a context whose events are published even if the backlog is full or the disk is low. The caller must limit
+// their number.
+func WithoutCapacityCheck(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noCapacityCheckKey{}, true)
+}
+
+// needsCapacityCheck is also false for an event handler, whose work shrinks a backlog.
+func needsCapacityCheck(ctx context.Context) bool {
+	return callctx.CauseOf(ctx) == "" && ctx.Value(noCapacityCheckKey{}) == nil
 }
 
 func backlogFullError(format string, args ...any) error {

@@ -338,7 +338,7 @@ func (o *Outbox) validateAndEncode(ctx context.Context, f contract.Fact) ([]byte
 	case o.topics[f.Topic] == nil:
 		return nil, fmt.Errorf("publish %q: module %s has no such topic", f.Topic, o.module)
 	}
-	if callctx.CauseOf(ctx) == "" { // otherwise the caller is an event handler
+	if needsCapacityCheck(ctx) {
 		if err := o.checkCapacityAndCountRefusal(o.tenant.Of(ctx)); err != nil {
 			return nil, err
 		}
@@ -472,6 +472,25 @@ func (o *Outbox) IsLeader() bool { return o.relay.IsLeader() }
 // delivery, so it is slow for a large backlog.
 func (o *Outbox) Backlog(ctx context.Context) ([]model.Backlog, error) {
 	return o.backlog.countInLog(ctx)
+}
+
+// CountOpenByKey counts the waiting, running and retrying deliveries to a subscriber, for each stored key.
+func (o *Outbox) CountOpenByKey(ctx context.Context, subscriber string) (map[string]int, error) {
+	keyOfEvent := make(map[string]string) // a delivery may change its state between the two reads
+	for _, state := range []model.State{model.Waiting, model.Retrying} {
+		entries, err := o.ports.Admin.List(ctx, model.Filter{Subscriber: subscriber, State: state})
+		if err != nil {
+			return nil, fmt.Errorf("count the deliveries to %s: %w", subscriber, err)
+		}
+		for _, e := range entries {
+			keyOfEvent[e.Event.ID] = e.Event.Key
+		}
+	}
+	counts := make(map[string]int)
+	for _, key := range keyOfEvent {
+		counts[key]++
+	}
+	return counts, nil
 }
 
 // Disk returns the result of the last check of the disk that holds the module's store. It never blocks.

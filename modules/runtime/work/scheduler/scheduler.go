@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
@@ -19,7 +20,9 @@ import (
 	"holon/modules/runtime/db/ownschema"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/writeflag"
+	"holon/modules/runtime/work/pertenant"
 	"holon/modules/storage/schedule"
+	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/wake"
 )
 
@@ -55,6 +58,8 @@ type Scheduler struct {
 	claimReads *moduledb.Queries[sqlconn.DBTX]
 	log        *slog.Logger
 	now        func() time.Time
+	// outbox starts the jobs of schedule.ForEachTenant.
+	outbox *delivery.Outbox
 	// claimantID identifies this scheduler as the holder of leases on schedules in PostgreSQL. It is empty on SQLite, where only one
 	// node runs the module.
 	claimantID string
@@ -67,6 +72,8 @@ type Scheduler struct {
 // parsedSchedule is a Schedule that is ready to run, with the function that computes its next time.
 type parsedSchedule struct {
 	schedule.Schedule
+	// perTenant is nil unless Run is from schedule.ForEachTenant.
+	perTenant *pertenant.Work
 	// nextTime returns the first scheduled time after the given one, or the zero time if there is none.
 	nextTime func(time.Time) time.Time
 	// storedName returns the name of the schedule's rows, which a renamed schedule keeps.
@@ -91,13 +98,14 @@ func New(db *moduledb.DB, schedules []schedule.Schedule, log *slog.Logger, now f
 		}
 		seen[schedule.Name] = true
 		next, warning, err := parseSchedule(schedule.Cron, schedule.Zone)
-		if err != nil {
+		perTenant := pertenant.Of(schedule.Run)
+		if err := cmp.Or(err, checkTenant(db, perTenant)); err != nil {
 			return nil, fmt.Errorf("schedule %q: %w", schedule.Name, err)
 		}
 		if warning != "" {
 			log.Warn("a schedule may not run as meant", "schedule", schedule.Name, "cron", schedule.Cron, "why", warning)
 		}
-		s.entries = append(s.entries, &parsedSchedule{Schedule: schedule, nextTime: next, runRequests: make(chan struct{}, 1),
+		s.entries = append(s.entries, &parsedSchedule{Schedule: schedule, perTenant: perTenant, nextTime: next, runRequests: make(chan struct{}, 1),
 			storedName: func() string { return schedule.Name }})
 	}
 	migrations, err := fs.Sub(migrationFiles, "migrations")
@@ -266,7 +274,7 @@ func (s *Scheduler) runJobAndSaveResult(ctx context.Context, e *parsedSchedule) 
 	if err := s.writeState(ctx, e, state); err != nil {
 		return err
 	}
-	err = callWithRecover(ctx, e)
+	err = s.callWithRecover(ctx, e, state)
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err() // the run stays recorded as unfinished, so it starts again
 	}
@@ -280,8 +288,8 @@ func (s *Scheduler) runJobAndSaveResult(ctx context.Context, e *parsedSchedule) 
 	return s.writeState(context.WithoutCancel(ctx), e, state) // record a finished run even while the node stops
 }
 
-// callWithRecover calls the schedule's Run function, and turns a panic into an error.
-func callWithRecover(ctx context.Context, e *parsedSchedule) (err error) {
+// callWithRecover calls the schedule's Run function or starts the jobs of its tenants, and turns a panic into an error.
+func (s *Scheduler) callWithRecover(ctx context.Context, e *parsedSchedule, state State) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("panic: %v\n%s", r, debug.Stack())
@@ -289,6 +297,9 @@ func callWithRecover(ctx context.Context, e *parsedSchedule) (err error) {
 	}()
 	if err := ctx.Err(); err != nil { // recording the start may have taken longer than the claim lasts
 		return err
+	}
+	if e.perTenant != nil {
+		return s.startTenantJobs(ctx, e, state)
 	}
 	return e.Run(ctx)
 }
@@ -317,14 +328,18 @@ func (s *Scheduler) readState(ctx context.Context, e *parsedSchedule) (state Sta
 // writeState stores a schedule's state. It returns errClaimLost if another node has taken the schedule over.
 func (s *Scheduler) writeState(ctx context.Context, e *parsedSchedule, state State) error {
 	return s.queries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q sqlconn.DBTX) error {
-		if err := s.renewLeaseInTx(ctx, q, e); err != nil {
-			return err
-		}
-		_, err := q.ExecContext(ctx, `INSERT INTO {schedules} (name, spec, next, began, ended, outcome) VALUES ($1, $2, $3, $4, $5, $6)
-			ON CONFLICT (name) DO UPDATE SET spec = excluded.spec, next = excluded.next, began = excluded.began, ended = excluded.ended,
-				outcome = excluded.outcome`, e.storedName(), e.definition(), toMicros(state.Next), toMicros(state.Began), toMicros(state.Ended), state.Fault)
-		return err
+		return s.writeStateInTx(ctx, q, e, state)
 	})
+}
+
+func (s *Scheduler) writeStateInTx(ctx context.Context, q sqlconn.DBTX, e *parsedSchedule, state State) error {
+	if err := s.renewLeaseInTx(ctx, q, e); err != nil {
+		return err
+	}
+	_, err := q.ExecContext(ctx, `INSERT INTO {schedules} (name, spec, next, began, ended, outcome) VALUES ($1, $2, $3, $4, $5, $6)
+		ON CONFLICT (name) DO UPDATE SET spec = excluded.spec, next = excluded.next, began = excluded.began, ended = excluded.ended,
+			outcome = excluded.outcome`, e.storedName(), e.definition(), toMicros(state.Next), toMicros(state.Began), toMicros(state.Ended), state.Fault)
+	return err
 }
 
 // toMicros converts a time to its stored form: microseconds since 1970, or 0 for the zero time.
