@@ -16,6 +16,7 @@ import (
 	"holon/transport/runtime/delivery/bus"
 	"holon/transport/runtime/delivery/consumer"
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/testkit/eventstest"
 )
 
@@ -58,6 +59,8 @@ type fixture struct {
 	slowWrites  func(time.Duration)
 	clock       *delivery.Clock
 	tracer      trace.TracerProvider
+	// tenant is the name of the tenant's context value, or empty.
+	tenant tenancy.Name
 	// stopTimeout is how long till's consumer waits for handlers when it stops. Zero keeps the default.
 	stopTimeout time.Duration
 	// sharesCommits lets till's handlers share transactions.
@@ -114,7 +117,7 @@ func (h *fixture) outboxParams() delivery.OutboxParams {
 	return delivery.OutboxParams{
 		Module: "shop", Topics: []contract.AnyTopic{sold, repaid}, Subscribers: h.subscribers, Ports: ports,
 		Publisher: h.publisher, Settings: h.settings, Free: h.free, Reusable: h.reusable, Log: slog.New(h.logs), Metrics: h.metrics,
-		Clock: h.clock, Release: "0.9.0", SlowWrites: h.slowWrites,
+		Clock: h.clock, Release: "0.9.0", SlowWrites: h.slowWrites, Tenant: h.tenant,
 	}
 }
 

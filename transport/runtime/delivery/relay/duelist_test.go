@@ -43,7 +43,7 @@ func TestProbeThatIsTakenTwiceCountsOnce(t *testing.T) {
 	d, g := q.keys.add(model.Delivery{Key: "a"}), q.keys.defaultGroup
 	g.backoff = backoff{since: time.Now(), count: 9}
 	for range 2 {
-		batch, _ := g.takeDueOrProbe(sendLimits{1, 0, 1, BatchSize})
+		batch, _ := g.takeDueOrProbe(sendLimits{firstAttempts: 1, places: 1, callsPerBatch: BatchSize})
 		require.Len(t, batch, 1)
 		q.keys.requeue(d, time.Time{})
 	}

@@ -56,7 +56,7 @@ func (m *queuesModel) take(t *rapid.T) {
 	}
 	n, k := rapid.IntRange(0, 6).Draw(t, "first-comers"), rapid.IntRange(0, 3).Draw(t, "tried")
 	m.queues.releaseScheduled(m.now)
-	gotFresh, gotTried := m.queues.defaultGroup.takeDueOrProbe(sendLimits{n, k, n + k, 1})
+	gotFresh, gotTried := m.queues.defaultGroup.takeDueOrProbe(sendLimits{firstAttempts: n, retries: k, places: n + k})
 	m.took(t, gotFresh, n, fresh)
 	m.took(t, gotTried, k, tried)
 }
@@ -221,7 +221,7 @@ func TestKeyQueuesKeepFewPayloads(t *testing.T) {
 		l.add(model.Delivery{ID: int64(i), Key: fmt.Sprint(i), Event: &model.Event{}})
 	}
 	require.Equal(t, maxLoadedEvents, l.loadedEvents)
-	taken, _ := l.defaultGroup.takeDueOrProbe(sendLimits{maxQueued, 0, maxQueued, 1})
+	taken, _ := l.defaultGroup.takeDueOrProbe(sendLimits{firstAttempts: maxQueued, places: maxQueued})
 	require.Nil(t, taken[maxLoadedEvents].Event, "it is read again when its turn comes")
 	for _, d := range taken {
 		l.removeFinished(d)

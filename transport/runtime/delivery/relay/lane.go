@@ -55,6 +55,13 @@ func (l *lane) refile() {
 	g.withRetries.set(l, !l.isResting && l.retries.len() > 0)
 }
 
+// endTurn puts the lane behind the others that have as many deliveries in flight.
+func (l *lane) endTurn() {
+	l.group.lastTurn++
+	l.turn = l.group.lastTurn
+	l.refile()
+}
+
 // resize counts deliveries that join or leave the lane.
 func (l *lane) resize(delta int) {
 	l.size += delta
@@ -64,7 +71,7 @@ func (l *lane) resize(delta int) {
 	}
 }
 
-// addInFlight counts deliveries whose sending begins or ends. The caller then calls refile.
+// addInFlight counts deliveries whose sending begins or ends. The caller then calls endTurn.
 func (l *lane) addInFlight(delta int) {
 	l.inFlight += delta
 	l.group.inFlight += delta
@@ -89,13 +96,10 @@ func (l *lane) removeDue(gone func(*queuedDelivery) bool) {
 	l.refile()
 }
 
-// takeDueOrProbe is like sendGroup.takeDueOrProbe. The caller then calls refile.
+// takeDueOrProbe is like sendGroup.takeDueOrProbe. The caller then calls endTurn.
 func (l *lane) takeDueOrProbe(lim sendLimits) (batch, retries []*queuedDelivery) {
 	lim = l.limitToProbe(lim, len(l.group.failing), l.firstAttempts.len() > 0)
-	room := lim.forBusyLanes
-	if l.inFlight == 0 {
-		room = max(room, 1)
-	}
+	room := lim.placesFor(l)
 	retries = l.retries.take(min(lim.retries, room))
 	batch = l.firstAttempts.take(min(lim.firstAttempts, room-len(retries)))
 	for _, d := range l.probesAmong(batch, retries) {

@@ -80,18 +80,20 @@ func (q *queue) takeDue(now time.Time, lim sendLimits, p places) (batch, retries
 	return batch, retries, wait
 }
 
-// limitToPlaces returns the limits for one group. The caller holds mu.
+// limitToPlaces returns the limits for one group. Without tenants, a retry needs no free place among shared ones, and waits at the
+// subscriber. The caller holds mu.
 func (q *queue) limitToPlaces(lim sendLimits, g *sendGroup, p places) sendLimits {
-	taken := g.inFlight
-	if p.isPerGroup {
-		lim.firstAttempts = min(lim.firstAttempts, max(p.total-taken, 0))
-		lim.retries = min(lim.retries, max(p.total-taken, 0))
-	} else {
-		taken = q.inFlight()
+	switch {
+	case p.isPerGroup:
+		lim.places = p.total - g.inFlight
+	case q.keys.hasTenants:
+		lim.places = p.total - q.inFlight()
+		lim.sharingGroups = q.keys.groups
+	default:
+		lim.places = math.MaxInt
 	}
-	lim.forBusyLanes = math.MaxInt
 	if q.keys.hasTenants {
-		lim.forBusyLanes = p.total - p.reserved - taken
+		lim.reserved = p.reserved
 	}
 	return lim
 }
@@ -111,7 +113,7 @@ func (q *queue) endSending(lanes []*lane) {
 	for i, l := range lanes {
 		l.addInFlight(-1)
 		if i+1 == len(lanes) || lanes[i+1] != l {
-			l.refile()
+			l.endTurn()
 		}
 	}
 }

@@ -56,8 +56,10 @@ func (g *sendGroup) laneOf(tenant string) *lane {
 // sendLimits says how many deliveries may be put in flight.
 type sendLimits struct {
 	firstAttempts, retries int
-	// forBusyLanes is how many may be put in flight before the remaining places are kept for tenants that have none.
-	forBusyLanes int
+	// places limits both kinds together. The last reserved places are only for a tenant that has nothing in flight, neither in this group
+	// nor in sharingGroups.
+	places, reserved int
+	sharingGroups    []*sendGroup
 	// callsPerBatch is how many Publish calls BatchSize deliveries take.
 	callsPerBatch int
 }
@@ -66,8 +68,17 @@ type sendLimits struct {
 func (l sendLimits) without(firstAttempts, retries int) sendLimits {
 	l.firstAttempts -= firstAttempts
 	l.retries -= retries
-	l.forBusyLanes -= firstAttempts + retries
+	l.places -= firstAttempts + retries
 	return l
+}
+
+// placesFor returns how many of the places a lane may take.
+func (l sendLimits) placesFor(asking *lane) int {
+	hasInFlight := func(g *sendGroup) bool { return g.lanes[asking.tenant] != nil && g.lanes[asking.tenant].inFlight > 0 }
+	if asking.inFlight > 0 || slices.ContainsFunc(l.sharingGroups, hasInFlight) {
+		return max(l.places-l.reserved, 0)
+	}
+	return max(l.places-l.reserved, 1)
 }
 
 // takeDueOrProbe returns deliveries that are due, which then count as in flight. During a backoff it returns only a probe.
@@ -95,22 +106,23 @@ func (g *sendGroup) takeInTurns(lim sendLimits) (batch, retries []*queuedDeliver
 		served = append(served, l)
 	}
 	for _, l := range served {
-		g.lastTurn++
-		l.turn = g.lastTurn
-		l.refile()
+		l.endTurn()
 	}
 	return batch, retries
 }
 
 // nextLane returns the lane whose turn it is, or nil if the limits allow none to send.
 func (g *sendGroup) nextLane(lim sendLimits) (next *lane) {
+	if lim.places <= 0 {
+		return nil
+	}
 	if lim.retries > 0 {
 		next = g.withRetries.first()
 	}
 	if l := g.withFirstAttempts.first(); lim.firstAttempts > 0 && l != nil && (next == nil || l.goesBefore(next)) {
 		next = l
 	}
-	if next != nil && next.inFlight > 0 && lim.forBusyLanes <= 0 {
+	if next != nil && next.inFlight > 0 && lim.places <= lim.reserved { // all later lanes have more in flight
 		return nil
 	}
 	return next
