@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -196,6 +197,40 @@ func TestHandlerReachesTenantBehindMoreThanFitInMemory(t *testing.T) {
 		h.awaitPostedFor(t, "c", 200)
 		h.awaitPostedFor(t, "parked", 1)
 		h.requireOrder(t, 512)
+	})
+}
+
+// Tenants publish at the same time, faster than the queue can hold, and now and then an event is postponed.
+func TestTenantsKeepTheirOrderBeyondTheirShares(t *testing.T) {
+	testenv.Slow(t)
+	withTenantsOnBothEngines(t, func(t *testing.T, h *fixture) {
+		var calls atomic.Int64
+		h.handle = func(ctx context.Context, s sale) error {
+			if calls.Add(1)%200 == 0 {
+				return errProviderDown
+			}
+			return h.post(ctx, s)
+		}
+		h.build(t)
+		delivery.SetQueueLimit(h.outbox, 128)
+		h.startConsumer(t)
+		h.startOutbox(t)
+		tenants := []string{"a", "b", "c", "d"}
+		errs := make([]error, len(tenants))
+		var publishers sync.WaitGroup
+		for i, id := range tenants {
+			ctx := as(t, id)
+			publishers.Go(func() {
+				for sales := range slices.Chunk(salesOf(1+7*i, int64(400/(1+7*i))), 50) {
+					errs[i] = errors.Join(errs[i], h.publish(ctx, sold, sales...))
+				}
+			})
+		}
+		publishers.Wait()
+		require.NoError(t, errors.Join(errs...))
+		total := len(h.sales(t))
+		require.Eventually(t, func() bool { return len(h.postings(t)) == total }, time.Minute, 10*saveTime)
+		h.requireOrder(t, total)
 	})
 }
 
