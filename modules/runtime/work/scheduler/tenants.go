@@ -18,8 +18,8 @@ import (
 const (
 	// tenantConcurrency is how many jobs of a module's schedules run at once on one node.
 	tenantConcurrency = 64
-	// maxJobsOfTenant limits a tenant's unfinished jobs of one schedule. As for any schedule, one run makes up for all times that pass while
-	// the run before it works.
+	// maxJobsOfTenant limits a tenant's unfinished jobs of one schedule. As for any schedule, one run makes up for all times that pass
+	// while the run before it works.
 	maxJobsOfTenant = 2
 )
 

@@ -57,7 +57,8 @@ type destination interface {
 	fillRelayState(s *RelayState)
 }
 
-// places says how many deliveries a subscriber works on at once, on all its instances. reserved of them are kept for tenants that have none.
+// places says how many deliveries a subscriber works on at once, on all its instances. reserved of them are kept for tenants that have
+// none.
 type places struct {
 	total, reserved int
 	// isPerGroup is true if each sendGroup has that many.

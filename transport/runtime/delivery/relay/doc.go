@@ -5,7 +5,7 @@
 //   - The reader (reader.go) brings open deliveries from the log into the queue: cursorReader on SQLite, pollReader (poll.go) on
 //     PostgreSQL.
 //   - The queue (queue.go) keeps the deliveries of each key in order. A sendGroup (sendgroup.go) backs off while the subscriber accepts
-//     none of its deliveries.
+//     none of its deliveries (availability.go).
 //   - The sender (sender.go) publishes a batch and interprets the response.
 //   - The resultRecorder (results.go) finishes a delivery, or retries or parks it as jobs.Decide says. The resultWriter saves that in
 //     the log.
@@ -71,6 +71,16 @@
 // relays have filled responds that the job is queued, and the relay then offers the job to another instance. The job moves only if it can
 // start there at once, and otherwise keeps its place. The cost is that, with a backlog, each instance has queued jobs from every relay, and
 // each of these jobs is polled every 4 seconds.
+//
+// # Tenants
+//
+// Each tenant has a lane (lane.go) in each sendGroup. The lane with the fewest deliveries in flight sends next. A batch may have several
+// tenants, and the responses are judged for each: postponed deliveries pause their lane, and only a failed call pauses the group. A module
+// without tenants has one lane in each group, which never backs off by itself.
+//
+// Each tenant also has a share of the queue's memory (shares.go). The reader leaves a tenant's further deliveries in the log, and goes on
+// with those of the others. Later it reads that tenant alone, from where it has left off, so each key keeps its order. The log has no index
+// of tenants, so the cost is that such a read passes the rows of the others.
 //
 // # Outlets
 //
