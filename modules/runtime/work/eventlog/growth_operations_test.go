@@ -76,6 +76,7 @@ var operations = []operation{
 		if l.server == nil {
 			require.Len(l.t, l.open(l.t, ctx), 1)
 			l.need(l.ports.Log.Skip(ctx, counter, 0))
+			l.need(l.ports.Log.OpenOfTenant(ctx, model.TenantRange{Subscriber: mailer, After: l.last[0].ID - 1, UpTo: l.last[0].ID, Limit: 100}))
 		}
 		l.saveOutcomes(l.t, ctx, model.Retrying, l.last[0].ID)
 		l.saveOutcomes(l.t, ctx, model.Delivered, l.last[0].ID)
@@ -96,6 +97,9 @@ var operations = []operation{
 		backlog, err := l.ports.Log.Backlog(ctx)
 		require.NoError(l.t, err)
 		require.Equal(l.t, l.parked, backlog[0].Parked)
+	}},
+	{name: "find the tenants of a full backlog", reads: wholeQueue, run: func(ctx context.Context, l *agedLog) {
+		l.need(l.ports.Log.TenantsWithBacklog(ctx, 100))
 	}},
 	{name: "read the queue from its start", reads: wholeQueue, onlyOnServer: true, run: func(ctx context.Context, l *agedLog) {
 		l.need(l.ports.Log.Open(ctx, 0, 100))
@@ -124,6 +128,7 @@ var operations = []operation{
 		timer := model.Timer{Topic: paid, Key: rareKey, Due: later, Data: []byte("{}")}
 		l.need(l.write(ctx, func(ctx context.Context) error { return l.ports.Timers.SetTimer(ctx, timer, func() {}) }))
 		l.need(l.ports.Timers.DueTimers(ctx, []string{created, paid}, time.Now(), 256))
+		l.need(l.ports.Timers.DueTimersExcept(ctx, []string{"acme"}, []string{created, paid}, time.Now(), 256))
 		l.need(l.ports.Timers.CountTimers(ctx, 100))
 		l.need(l.ports.Timers.Timers(ctx, paid, rareKey, 1))
 		l.need(l.ports.Timers.MoveTimer(ctx, paid, rareKey, time.Time{}))
