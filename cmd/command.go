@@ -27,8 +27,8 @@ import (
 // Users write such a flag as --reason, and a flag of one letter as -r. A flag named node, admin, data-dir or config replaces the built-in
 // flag of that name.
 //
-// In a program with modules.Tenant, the flags --tenant ID and --all-tenants set the tenant in the context of Run. A command that defines
-// one of those flags gets neither.
+// In a program with modules.Tenant, the flags --tenant ID, --all-tenants and --no-tenant give Run a context from ContextValue.With, All
+// or None. A command that defines one of the first two flags gets none of the three.
 type Command struct {
 	// Name is what the user types: "reindex", or "article reindex" for a command in a group.
 	Name string

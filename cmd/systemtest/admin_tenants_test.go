@@ -18,7 +18,7 @@ import (
 	"holon/transport/runtime/testkit/testenv"
 )
 
-// TestOperatorTellsTenantsApart gives two tenants, and work for all tenants, the same keys.
+// TestOperatorTellsTenantsApart gives two tenants, and work for no tenant, the same keys.
 func TestOperatorTellsTenantsApart(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

@@ -16,6 +16,7 @@ import (
 	nodefleet "holon/cmd/internal/process/fleet"
 	"holon/cmd/internal/program"
 	"holon/cmd/systemtest/testdata/billing"
+	"holon/cmd/systemtest/testdata/clinic"
 	"holon/cmd/systemtest/testdata/calc"
 	"holon/cmd/systemtest/testdata/jobprogram"
 	"holon/cmd/systemtest/testdata/library"
@@ -91,6 +92,7 @@ func TestMain(m *testing.M) {
 		"holon-stepping":    runStepping,
 		"library":           func() { os.Exit(library.Main()) },
 		"holon-billing":     func() { os.Exit(billing.Program().Main()) },
+		"holon-clinic":      func() { os.Exit(clinic.Main(testedProgram.Version)) },
 		"holon-nested":      runAs(programWithNestedRequest()),
 		"holon-changing":    runChangingShop,
 		"holon-workshop":    func() { os.Exit(workshop.Main(testedProgram.Version)) },

@@ -40,6 +40,9 @@ func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 		if key, err = name.Key(ctx, "a tally", ""); err != nil {
 			return none, err
 		}
+		if name.Of(ctx).IsAll { // release 0.6's work for all tenants has the key of None, but its flush sees other rows
+			key = contextValues
+		}
 	}
 	if value, found := r.FindTally(t, key); found {
 		return value.(T), nil

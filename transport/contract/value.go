@@ -15,8 +15,13 @@ import (
 // maxContextValueBytes limits the encoding of all values of a context, because every call and event carries it.
 const maxContextValueBytes = 1 << 10
 
-// allTenants stands in place of a value's JSON in a context from [ContextValue.All]. Package tenancy reads it.
-const allTenants = "*"
+// allTenants and noTenant stand in place of a value's JSON in a context from [ContextValue.All] or [ContextValue.None]. All adds
+// statementsOnly as a second entry. Package tenancy reads them, and describes the format.
+const (
+	allTenants     = "*"
+	noTenant       = ""
+	statementsOnly = "statements"
+)
 
 // ContextValue declares a value that travels with a request's context, such as a tenant or a locale:
 //
@@ -35,7 +40,7 @@ type ContextValue[T any] struct {
 // With returns a context that has the value. It fails if JSON would change the value, or if the context's values would exceed 1 KiB.
 func (v ContextValue[T]) With(ctx context.Context, value T) (context.Context, error) {
 	data, encodeErr := json.Marshal(value)
-	all, _ := url.ParseQuery(callctx.EncodedValuesOf(ctx)) // only With and All write it
+	all := valuesOf(ctx)
 	all.Set(v.Name, string(data))
 	if v.MayDiffer {
 		all.Add(v.Name, "maydiffer")
@@ -55,22 +60,47 @@ func (v ContextValue[T]) With(ctx context.Context, value T) (context.Context, er
 	return withValue, nil
 }
 
-// All returns a context for work of all tenants. v must be the value of modules.Tenant. Statements with that context see every tenant's rows,
-// and its keys belong to no tenant. Like a value, that also holds in the calls and events of the work, until [ContextValue.With] names a tenant.
+// All returns a context whose statements see the rows of all tenants, also in the methods that it calls. v must be the value of
+// modules.Tenant.
+//
+// All widens only statements. Publishing with that context fails with the reason no_tenant, and so does each use of a key: a timer, a run,
+// a stored reply or a tally. For those, name the tenant with [ContextValue.With], or use [ContextValue.None].
 func (v ContextValue[T]) All(ctx context.Context) context.Context {
-	all, _ := url.ParseQuery(callctx.EncodedValuesOf(ctx)) // only With and All write it
-	all.Set(v.Name, allTenants)
+	all := valuesOf(ctx)
+	if all.Get(v.Name) == allTenants { // work that release 0.6 has stored for all tenants keeps its keys
+		return ctx
+	}
+	all[v.Name] = []string{allTenants, statementsOnly}
 	return callctx.WithEncodedValues(ctx, all.Encode())
+}
+
+// None returns a context for work that belongs to no tenant, such as a nightly report. v must be the value of modules.Tenant.
+//
+// Its events, timers, runs, stored replies and tallies have keys of their own, which no tenant shares. Its statements on tenants' tables
+// fail with the reason no_tenant. None travels like a value, so a handler or step must call [ContextValue.With] or [ContextValue.All] for
+// such a statement.
+func (v ContextValue[T]) None(ctx context.Context) context.Context {
+	all := valuesOf(ctx)
+	all.Set(v.Name, noTenant)
+	return callctx.WithEncodedValues(ctx, all.Encode())
+}
+
+func valuesOf(ctx context.Context) url.Values {
+	all, _ := url.ParseQuery(callctx.EncodedValuesOf(ctx)) // only holon writes it
+	return all
 }
 
 // Of returns the value in ctx. It returns the zero T and an error if ctx has none, or has one of another type.
 func (v ContextValue[T]) Of(ctx context.Context) (value T, err error) {
-	all, _ := url.ParseQuery(callctx.EncodedValuesOf(ctx)) // only With and All write it
+	all := valuesOf(ctx)
 	if !all.Has(v.Name) {
 		return value, fmt.Errorf("the context has no value %s: set it with ContextValue.With where the work begins", v.Name)
 	}
-	if all.Get(v.Name) == allTenants {
+	switch all.Get(v.Name) {
+	case allTenants:
 		return value, fmt.Errorf("the context is for all tenants, so it has no value %s: name one with ContextValue.With", v.Name)
+	case noTenant:
+		return value, fmt.Errorf("the context is for no tenant, so it has no value %s: name one with ContextValue.With", v.Name)
 	}
 	decoder := json.NewDecoder(strings.NewReader(all.Get(v.Name)))
 	decoder.DisallowUnknownFields() // a renamed field must not become zero

@@ -11,7 +11,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/tenancy"
 )
 
 // PublishIn adds an event to a PostgreSQL transaction of your own pool. The event is delivered if, and only if, tx commits. If PublishIn
@@ -21,6 +23,8 @@ import (
 // and must be on the database of the topic's module. No node needs to run, but the module must have started there once.
 //
 // Events with the same key arrive in the order of their commits if each transaction changes or locks a common row before it publishes.
+//
+// The event has the tenant of ctx. PublishIn fails for a context from contract.ContextValue.All.
 func PublishIn(ctx context.Context, tx any, f contract.Fact) error {
 	return DatabasePrefix("").PublishIn(ctx, tx, f)
 }
@@ -32,6 +36,9 @@ type DatabasePrefix string
 func (p DatabasePrefix) PublishIn(ctx context.Context, tx any, f contract.Fact) error {
 	if !f.Staged {
 		return fmt.Errorf("publish %s: set Staged in the topic's declaration, so that the module's other events cannot overtake this one", f.Topic)
+	}
+	if tenancy.WidensStatements(callctx.EncodedValuesOf(ctx)) {
+		return tenancy.AllError(f.Topic)
 	}
 	data, err := delivery.EncodeFact(f)
 	if err != nil {

@@ -16,11 +16,12 @@ import (
 type tenantFlags struct {
 	value contract.ContextValueInfo
 	// id is nil unless the user has given --tenant.
-	id    *string
-	isAll bool
+	id     *string
+	isAll  bool
+	isNone bool
 }
 
-// addTo adds the flags to c. It adds none if the program has no tenants, or if the command defines one of the flags itself.
+// addTo adds the flags to c. It adds none if the program has no tenants, or if the command defines --tenant or --all-tenants itself.
 func (f *tenantFlags) addTo(c *cobra.Command) {
 	if f.value.Name == "" || c.Flags().Lookup("tenant") != nil || c.Flags().Lookup("all-tenants") != nil {
 		return
@@ -29,8 +30,12 @@ func (f *tenantFlags) addTo(c *cobra.Command) {
 		f.id = &id
 		return nil
 	})
-	c.Flags().BoolVar(&f.isAll, "all-tenants", false, "work for all tenants, and see the rows of all")
+	c.Flags().BoolVar(&f.isAll, "all-tenants", false, "see the rows of all tenants; events and keys still need a tenant")
 	c.MarkFlagsMutuallyExclusive("tenant", "all-tenants")
+	if c.Flags().Lookup("no-tenant") == nil {
+		c.Flags().BoolVar(&f.isNone, "no-tenant", false, "use the events and keys that belong to no tenant")
+		c.MarkFlagsMutuallyExclusive("tenant", "all-tenants", "no-tenant")
+	}
 }
 
 // apply returns a context with the tenant that the flags name, or ctx if they name none.
@@ -38,6 +43,9 @@ func (f *tenantFlags) apply(ctx context.Context) (context.Context, error) {
 	untyped := contract.ContextValue[json.RawMessage]{Name: f.value.Name}
 	if f.isAll {
 		return untyped.All(ctx), nil
+	}
+	if f.isNone {
+		return untyped.None(ctx), nil
 	}
 	if f.id == nil {
 		return ctx, nil

@@ -49,9 +49,9 @@ func TestWorkWithoutTenantFails(t *testing.T) {
 		}
 		_, err := operate(as(t, "a"), "remind")
 		require.NoError(t, err)
-		existed, err := operate(tenant.All(as(t, "a")), "do not remind")
+		existed, err := operate(tenant.None(as(t, "a")), "do not remind")
 		require.NoError(t, err)
-		require.Equal(t, "false false", existed, "work for all tenants has keys of its own")
+		require.Equal(t, "false false", existed, "work for no tenant has keys of its own")
 	}, modulestest.AlsoOnPostgres())
 }
 

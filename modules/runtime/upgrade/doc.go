@@ -29,6 +29,7 @@
 //   - A node that has joined without saving its -m flag: cmd/internal/node/credentials/node_name.go.
 //   - Backups of 0.3 and earlier, which have no topology: modules/runtime/backup and cmd/internal/backup.
 //   - Runs of flows that 0.5 has saved, without the stamps of their code: package flow.
+//   - Events, timers and runs that 0.6 has stored for all tenants: values.go in package tenancy.
 //
 // These are not converted, because release 0.6 still writes them or could write at the same time:
 //

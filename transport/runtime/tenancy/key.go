@@ -10,7 +10,7 @@ import (
 )
 
 // A stored key has three parts: the author's key, the tenant's ID, and the name of the context value. The name ends in notStringMark
-// unless the value is a JSON string. The key of a module without tenants, and that of work for all tenants, is the author's key alone.
+// unless the value is a JSON string. The key of a module without tenants, and that of work for no tenant, is the author's key alone.
 //
 // Separator stands between them. It is a noncharacter, which Unicode reserves for a program's internal use. Both engines store it in a text column.
 const (
@@ -19,17 +19,19 @@ const (
 	notStringMark = "#"
 )
 
-// Key returns the key under which the work of ctx is stored. It fails if the module has tenants, and ctx is neither for one nor for all.
-// what names the work for that error.
+// Key returns the key under which the work of ctx is stored. It fails if the module has tenants, and ctx is neither for one nor
+// explicitly for none. what names the work for that error.
 func (n Name) Key(ctx context.Context, what, key string) (string, error) {
 	if n == "" {
 		return key, nil
 	}
 	t := n.Of(ctx)
-	if t.IsMissing() {
-		return "", n.MissingError(what)
-	}
-	if strings.Contains(key, Separator) {
+	switch {
+	case t.IsAll && !t.hasPlainKeys:
+		return "", AllError(what)
+	case t.IsMissing() && !t.hasPlainKeys:
+		return "", n.missingError(what, noneRemedy)
+	case strings.Contains(key, Separator):
 		return "", status.New(status.Invalid, "", "the key of %s must not contain the noncharacter %U", what, separatorRune)
 	}
 	return t.Key(key), nil

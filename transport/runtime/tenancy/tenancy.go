@@ -18,12 +18,8 @@ import (
 	"holon/transport/status"
 )
 
-const (
-	// allTenants is what contract.ContextValue.All stores in place of JSON.
-	allTenants = "*"
-	// maxIDBytes limits the ID of a tenant, because it is part of each index entry.
-	maxIDBytes = 128
-)
+// maxIDBytes limits the ID of a tenant, because it is part of each index entry.
+const maxIDBytes = 128
 
 // Name is the name of the context value that is a module's tenant. It is empty for a module without tenants.
 type Name string
@@ -32,16 +28,22 @@ type Name string
 type Tenant struct {
 	// ID is the tenant's value as text: a string without its quotes, or else JSON. It is empty if IsAll is true.
 	ID string
-	// IsAll is true for work that is explicitly for all tenants.
+	// IsAll is true if the work's statements see the rows of all tenants.
 	IsAll bool
 
 	name Name
 	// isString is true if the value is a string in JSON.
 	isString bool
+	// hasPlainKeys is true if the work's keys belong to no tenant. That holds for contract.ContextValue.None, and for release 0.6's All.
+	hasPlainKeys bool
 }
 
-// IsMissing reports whether the work is neither for one tenant nor for all.
+// IsMissing reports whether the work is neither for one tenant nor for all, so that it may use no protected table. It is true for
+// [Name.None] too.
 func (t Tenant) IsMissing() bool { return t.ID == "" && !t.IsAll }
+
+// HasPlainKeys reports whether the work may use keys, although it is not for one tenant.
+func (t Tenant) HasPlainKeys() bool { return t.hasPlainKeys }
 
 // Of returns the tenant of ctx. It is missing if ctx has none, or one with an invalid ID, or if n is empty.
 func (n Name) Of(ctx context.Context) Tenant {
@@ -56,6 +58,9 @@ func (n Name) In(values string) Tenant {
 	for entry := range strings.SplitSeq(values, "&") {
 		if name, escaped, _ := strings.Cut(entry, "="); name == string(n) && n != "" {
 			text, _ := url.QueryUnescape(escaped) // package contract has written it
+			if text == allTenants {
+				return Tenant{IsAll: true, name: n, hasPlainKeys: !strings.Contains(values, "&"+name+statementsOnlySuffix)}
+			}
 			return n.parse(text)
 		}
 	}
@@ -63,8 +68,8 @@ func (n Name) In(values string) Tenant {
 }
 
 func (n Name) parse(text string) Tenant {
-	if text == allTenants {
-		return Tenant{IsAll: true, name: n}
+	if text == noTenant {
+		return n.None()
 	}
 	t := Tenant{ID: text, name: n, isString: strings.HasPrefix(text, `"`)}
 	if t.isString {
@@ -88,43 +93,57 @@ func unquote(quoted string) (text string) {
 	return text
 }
 
-// All returns the tenant of work for all tenants.
+// All returns the tenant of contract.ContextValue.All.
 func (n Name) All() Tenant { return Tenant{IsAll: n != "", name: n} }
 
-// With returns a context whose work is for t, and which keeps its other values. It returns ctx if t is missing.
+// None returns the tenant of contract.ContextValue.None.
+func (n Name) None() Tenant { return Tenant{hasPlainKeys: n != "", name: n} }
+
+// With returns a context whose work is for t, and which keeps its other values. It returns ctx if t is missing, and not [Name.None].
 func (t Tenant) With(ctx context.Context) context.Context {
 	return callctx.WithEncodedValues(ctx, t.AddTo(callctx.EncodedValuesOf(ctx)))
 }
 
 // AddTo is like With, for a result of callctx.EncodedValuesOf.
 func (t Tenant) AddTo(values string) string {
-	if t.IsMissing() || t.name.In(values) == t {
+	if (t.IsMissing() && !t.hasPlainKeys) || t.name.In(values) == t {
 		return values
 	}
 	all, _ := url.ParseQuery(values) // package contract has written it
-	all.Set(string(t.name), t.encodedValue())
+	all[string(t.name)] = t.entries()
 	return all.Encode()
 }
 
-func (t Tenant) encodedValue() string {
-	switch {
-	case t.IsAll:
-		return allTenants
-	case t.isString:
-		quoted, _ := json.Marshal(t.ID) // encoding a string cannot fail
-		return string(quoted)
+// RemoveFrom returns a result of callctx.EncodedValuesOf without the tenant.
+func (n Name) RemoveFrom(values string) string {
+	if values == "" {
+		return ""
 	}
-	return t.ID
+	all, _ := url.ParseQuery(values) // package contract has written it
+	all.Del(string(n))
+	return all.Encode()
 }
 
-// MissingError returns the error for work that needs a tenant, and has none. what is a noun, such as "a timer".
+// MissingError returns the error for a statement that needs a tenant, and has none. what is a noun, such as "a statement on the table t".
 func (n Name) MissingError(what string) *status.Error {
-	return status.New(status.Internal, MissingReason, "%s needs a tenant, but the context has no value %s of 1 to %d bytes on one line: "+
-		"set it with ContextValue.With, or with modules.TenantOf for a message of a webhook or broker; "+
-		"for work of all tenants, use ContextValue.All", what, n, maxIDBytes)
+	return n.missingError(what, "if the statement is meant for the rows of all tenants, use ContextValue.All")
 }
 
-// MissingReason is the reason of the errors from [Name.MissingError].
+func (n Name) missingError(what, alternative string) *status.Error {
+	return status.New(status.Internal, MissingReason, "%s needs a tenant, but the context has no value %s of 1 to %d bytes on one line: "+
+		"set it with ContextValue.With, or with modules.TenantOf for an event of a webhook, broker or shared module; %s",
+		what, n, maxIDBytes, alternative)
+}
+
+// AllError returns the error for work that needs a key, and whose context is from contract.ContextValue.All.
+func AllError(what string) *status.Error {
+	return status.New(status.Internal, MissingReason, "%s needs a tenant, but the context is for all tenants, which widens only statements: "+
+		"name the tenant with ContextValue.With; %s", what, noneRemedy)
+}
+
+const noneRemedy = "if the work belongs to no tenant, use ContextValue.None"
+
+// MissingReason is the reason of the errors from [Name.MissingError], [Name.Key] and [AllError].
 const MissingReason = "no_tenant"
 
 type nameKey struct{}

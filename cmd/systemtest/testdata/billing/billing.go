@@ -20,7 +20,7 @@ import (
 	"holon/transport/web"
 )
 
-// Header names the tenant of a request. Without it, the request is for all tenants.
+// Header names the tenant of a request. Without it, the request is for no tenant.
 const Header = "Org"
 
 type invoice struct {
@@ -52,7 +52,7 @@ func Program() cmd.Program {
 
 func setTenant(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx := org.All(r.Context())
+		ctx := org.None(r.Context())
 		if id := r.Header.Get(Header); id != "" {
 			ctx, _ = org.With(ctx, id) // the tests send valid IDs
 		}

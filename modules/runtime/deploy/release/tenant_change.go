@@ -83,8 +83,11 @@ func (c *tenantChange) ownerOf(item storedwork.Item) (owner tenancy.Tenant, isKn
 		return owner, true
 	}
 	owner = name.In(item.Values)
+	if owner.HasPlainKeys() || owner.IsAll {
+		return owner, true
+	}
 	if !owner.IsMissing() {
-		return owner, owner.IsAll || c.to.Value.IsIn(callctx.WithEncodedValues(context.Background(), item.Values))
+		return owner, c.to.Value.IsIn(callctx.WithEncodedValues(context.Background(), item.Values))
 	}
 	if item.IsForeign {
 		if strings.HasPrefix(string(item.Data), storedwork.ParkedMessagePrefix) { // its inlet converts it again

@@ -3,7 +3,6 @@ package flow
 import (
 	"context"
 
-	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 )
 
@@ -93,7 +92,7 @@ func (c command) restart(ctx context.Context, r *record) (bool, error) {
 	}
 	ended := *r
 	r.reset()
-	c.store.begin(callctx.WithEncodedValues(ctx, ended.Values), c.store.flowOf(r), r, ended.Input, ended.timeLimit())
+	c.store.begin(ended.withValues(ctx), c.store.flowOf(r), r, ended.Input, ended.timeLimit())
 	r.StartedBy = ended.StartedBy // which has written the input
 	return true, nil
 }

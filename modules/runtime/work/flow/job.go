@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/wake"
@@ -92,7 +91,7 @@ func (j *job) readAndExecute(ctx context.Context, key string) error {
 	if err != nil {
 		return err
 	}
-	return j.execute(callctx.WithEncodedValues(ctx, r.Values), r)
+	return j.execute(r.withValues(ctx), r)
 }
 
 func (j *job) park(ctx context.Context, r *record, problem string) error {

@@ -2,6 +2,7 @@ package flow
 
 import (
 	"cmp"
+	"context"
 	"database/sql"
 	"encoding/json"
 	"net/url"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
 )
@@ -319,8 +321,8 @@ func finalStepOf(found *Step, steps []*stepRecord) *Step {
 
 // checkValues refuses context values that contradict the run's, such as another tenant.
 func (r *record) checkValues(encoded string) error {
-	own, _ := url.ParseQuery(r.Values) // package contract has written both
-	other, _ := url.ParseQuery(encoded)
+	own, _ := url.ParseQuery(tenancy.ToCompare(r.Values)) // package contract has written both
+	other, _ := url.ParseQuery(tenancy.ToCompare(encoded))
 	for name, entries := range own {
 		mustAgree := len(entries) == 1 && len(other[name]) == 1 // a second entry stands for MayDiffer
 		if mustAgree && entries[0] != other.Get(name) {
@@ -329,6 +331,11 @@ func (r *record) checkValues(encoded string) error {
 		}
 	}
 	return nil
+}
+
+// withValues returns a context with the run's context values.
+func (r *record) withValues(ctx context.Context) context.Context {
+	return callctx.WithEncodedValues(ctx, tenancy.FromStore(r.Values))
 }
 
 // listedSteps returns the steps in the order of State.Steps.

@@ -184,7 +184,7 @@ func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline
 func (s *Store) begin(ctx context.Context, f *Definition, r *record, input json.RawMessage, deadline time.Duration) {
 	r.Started = s.p.Now()
 	r.Input = input
-	r.Values = callctx.EncodedValuesOf(ctx)
+	r.Values = tenancy.ToStore(callctx.EncodedValuesOf(ctx))
 	if r.Seed == "" {
 		// An event that is delivered again gets the same keys, even if the module has a new name by then.
 		name := cmp.Or(s.seedModule, s.p.DB.Module()) + "." + r.flow
@@ -217,7 +217,7 @@ func (s *Store) Signal(ctx context.Context, flow, key, topic string, payload any
 	}
 	return s.createOrChange(ctx, flow, key, func(_ context.Context, r *record) (bool, error) {
 		if r.status == unstarted {
-			r.Values = cmp.Or(r.Values, callctx.EncodedValuesOf(ctx))
+			r.Values = cmp.Or(r.Values, tenancy.ToStore(callctx.EncodedValuesOf(ctx)))
 			keep := max(s.flows[flow].Keep, defaultKeep)
 			r.setStatus(unstarted, s.p.Now(), keep)
 		} else if !r.status.isOpen() {
@@ -425,7 +425,9 @@ func (s *Store) wake(ctx context.Context, flow string, r *record, at time.Time) 
 	if name := s.p.DB.Tenant(); name != "" { // the context of an operator has no tenant
 		var owner tenancy.Tenant
 		key, owner = tenancy.Split(r.key)
-		ctx = cmp.Or(owner, name.All()).With(ctx)
+		if !owner.IsMissing() || !name.Of(ctx).HasPlainKeys() {
+			ctx = cmp.Or(owner, name.None()).With(ctx)
+		}
 	}
 	event := Topic(flow).Fact(Wake{key})
 	switch {

@@ -12,6 +12,7 @@ import (
 	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/tenancy"
 )
 
 // httpOfJob marks the reply of a job. It matches no HTTP request, so that release 0.6 does not give that reply to a client.
@@ -40,7 +41,7 @@ type request struct {
 // meant to match across requests. So the other hashes apply only to a key that came with the request.
 func (s *Store) requestOf(ctx context.Context, once contract.Once) (r request) {
 	if encoded := callctx.EncodedValuesOf(ctx); encoded != "" {
-		values, _ := url.ParseQuery(encoded) // package contract has written it
+		values, _ := url.ParseQuery(tenancy.ToCompare(encoded)) // package contract has written it
 		r.values = hashOfValues(values)
 	}
 	r.hasTenants = s.db.Tenant() != ""

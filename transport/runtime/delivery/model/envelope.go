@@ -7,6 +7,7 @@ import (
 
 	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery/codec"
+	"holon/transport/runtime/tenancy"
 )
 
 // Envelope says where an event comes from: its trace, cause, attributes, context values and source. The released types Event and Timer hold
@@ -42,14 +43,14 @@ func EnvelopeOfContext(ctx context.Context) Envelope {
 	return Envelope{
 		Trace:  Traceparent(trace.SpanContextFromContext(ctx)),
 		Cause:  callctx.CauseOf(ctx),
-		Values: callctx.EncodedValuesOf(ctx),
+		Values: tenancy.ToStore(callctx.EncodedValuesOf(ctx)),
 	}
 }
 
 // ContextOf returns a context with the trace and the context values of the event's publisher.
 func ContextOf(ctx context.Context, e *Event) context.Context {
 	envelope := EnvelopeOf(e)
-	return callctx.WithEncodedValues(WithTrace(ctx, envelope.Trace), envelope.Values)
+	return callctx.WithEncodedValues(WithTrace(ctx, envelope.Trace), tenancy.FromStore(envelope.Values))
 }
 
 // SetEncodedValuesOfEvent replaces the context values of an event.
