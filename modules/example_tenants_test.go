@@ -68,6 +68,18 @@ func ExampleTenantOf() {
 	// Output: acme
 }
 
+func ExampleTenantOfPublisher() {
+	received := make(chan string, 1)
+	report := modules.New(contract.Contract{Module: "report", Major: 1}, modules.Tenant(shopTenant), modules.TenantOfPublisher(wasBought),
+		modules.Job(wasBought, func(ctx context.Context, _ Purchase) error { received <- must(shopTenant.Of(ctx)); return nil }))
+	node := start(report, storeModule().With(modules.SharedByTenants(), modules.RouteMiddleware(asAcme)))
+	defer node.stop()
+
+	node.do("POST", "/buy/book")
+	fmt.Println(<-received)
+	// Output: acme
+}
+
 func TestCorrectionAfterRestoreHasTheTenant(t *testing.T) {
 	t.Parallel()
 	log := make(chan string, 3)
@@ -87,6 +99,33 @@ func TestCorrectionAfterRestoreHasTheTenant(t *testing.T) {
 	store := storeModule().With(modules.RouteMiddleware(asAcme), modules.ProvideState(func() events.StateProvider { return provide }))
 	defer buyAndRestore(log, stock, store).stop()
 	require.Equal(t, []string{"forget acme[book]", "provide acme[book]", "count acme[book]"}, []string{<-log, <-log, <-log})
+}
+
+func TestCorrectionAfterRestoreSeesAllTenantsIfItsTopicDoes(t *testing.T) {
+	t.Parallel()
+	log := make(chan string, 2)
+	say := func(ctx context.Context, what string) {
+		_, err := shopTenant.Of(ctx)
+		log <- fmt.Sprint(what, ": ", err)
+	}
+	topic := wasBought
+	topic.ConcernsAllTenants = true
+	forAll := storeContract
+	forAll.Topics = []contract.AnyTopic{topic}
+	provide := func(_ context.Context, skus []string) ([]contract.Fact, error) {
+		return []contract.Fact{topic.Fact(Purchase{SKU: skus[0]})}, nil
+	}
+	store := modules.New(forAll, newService, modules.Serve(NewClient, Methods[*service]), modules.Routes(addRoutes), modules.Database(nil),
+		modules.SharedByTenants(), modules.ProvideState(func() events.StateProvider { return provide }))
+	stock := modules.New(contract.Contract{Module: "stock", Major: 1}, modules.Tenant(shopTenant),
+		modules.Subscribe(contract.Subscriber{Name: "stock.counts", Replayable: true},
+			modules.On(topic, func(ctx context.Context, _ Purchase) error {
+				return storage.AfterCommit(ctx, func() { say(ctx, "count") })
+			}),
+			modules.Forget(func(ctx context.Context, _ []string) error { say(ctx, "forget"); return nil })))
+	defer buyAndRestore(log, stock, store).stop()
+	require.Contains(t, <-log, "forget: the context is for all tenants")
+	require.Contains(t, <-log, "count: the context is for all tenants")
 }
 
 func TestOutletGetsTheKeyWithoutTheTenant(t *testing.T) {

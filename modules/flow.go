@@ -62,6 +62,7 @@ func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
 			}
 			d.Signals = append(d.Signals, s.topic)
 			keys.Signals = append(keys.Signals, s.runKey)
+			m.Tenants.Signals = append(slices.Clip(m.Tenants.Signals), s.runKey.Info())
 			m = add(m, Subscribe(contract.Subscriber{Name: flow.SignalSubscriber(f.Name)}, s.handler(f.Name)))
 		}
 		m.Contract.Topics = append(slices.Clip(m.Contract.Topics), topic)

@@ -58,6 +58,8 @@ func Fake(real modules.Module, handlers ...rpc.Handler) modules.Module {
 	fake.Needs, fake.Subscribers, fake.Watches = nil, nil, nil
 	fake.Public, fake.Inbound = nil, nil
 	fake.SharedCommits = false
+	fake.Tenants.OfEvents = nil
+	fake.Tenants.Signals = nil
 	fake.Contract.Topics = nil
 	fake.Contract.Methods = slices.DeleteFunc(slices.Clone(fake.Contract.Methods), func(m contract.Described) bool {
 		return !slices.ContainsFunc(handlers, func(h rpc.Handler) bool { return h.Info().Name == m.Info().Name })

@@ -17,6 +17,8 @@ type Changed struct {
 
 // The module's topics. Their key is the account's ID. Only changes of the profile are published, not changes of the account's roles or
 // order totals.
+//
+// A person may belong to several tenants. So in a program with tenants, the statements of these topics' handlers see the rows of all.
 var (
 	WasCreated = newTopic("user.created")
 	WasUpdated = newTopic("user.updated")
@@ -24,7 +26,7 @@ var (
 )
 
 func newTopic(name string) contract.Topic[Changed] {
-	return contract.Topic[Changed]{Name: name, Schema: 1,
+	return contract.Topic[Changed]{Name: name, Schema: 1, ConcernsAllTenants: true,
 		Key:     func(c Changed) string { return c.ID },
 		Version: func(c Changed) int64 { return c.Version },
 	}

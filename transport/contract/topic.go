@@ -32,11 +32,15 @@ type Topic[E any] struct {
 	// Staged lets events.PublishIn publish the topic in an application's own transaction. On PostgreSQL, all events that the module
 	// publishes then pass through a staging table, so that they stay in order.
 	Staged bool
+	// ConcernsAllTenants declares that each event is about something that all tenants share, such as an account. In a program with tenants,
+	// the topic's handlers and jobs then get a context from [ContextValue.All], whatever the tenant of the publisher. The topic's module
+	// must have the part modules.SharedByTenants.
+	ConcernsAllTenants bool
 }
 
 // Info returns the topic's description without type parameters.
 func (t Topic[E]) Info() TopicInfo {
-	return TopicInfo{Name: t.Name, Schema: t.Schema, Event: reflect.TypeFor[E](), Staged: t.Staged}
+	return TopicInfo{Name: t.Name, Schema: t.Schema, Event: reflect.TypeFor[E](), Staged: t.Staged, ConcernsAllTenants: t.ConcernsAllTenants}
 }
 
 // Fact wraps e as an event of this topic, ready to be passed to events.Outbox.Publish.
@@ -79,6 +83,8 @@ type TopicInfo struct {
 	Schema int
 	Event  reflect.Type
 	Staged bool
+
+	ConcernsAllTenants bool
 }
 
 // Module returns the name of the module that owns the topic, which is the part of Name before the dot.

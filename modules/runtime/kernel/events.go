@@ -108,7 +108,7 @@ func newConsumer(owner enclosingModule, params eventDependencies, pm moduleMiddl
 	return delivery.NewConsumer(delivery.ConsumerParams{
 		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions(owner.Subscribers, handlers), Ports: inbox.Ports(), Source: params.Local, Middleware: middleware,
 		Settings: params.Placement.Delivery, Log: params.Log, Metrics: params.Metrics, Clock: params.Clock, Tracer: tracerOrNil(params.Tracer), Release: params.Node.Version,
-		HasCrashed: params.Node.HasCrashed, SharedCommits: owner.SharedCommits,
+		HasCrashed: params.Node.HasCrashed, SharedCommits: owner.SharedCommits, TenantRules: tenantRules(params.Placement.All, Module(owner)),
 	})
 }
 

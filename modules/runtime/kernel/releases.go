@@ -26,6 +26,7 @@ func declareWithBrokers(p Placement) *release.Declarations {
 			Handlers: wiring.NotesOf[release.Handler](offer), Flows: wiring.NotesOf[release.Flow](offer), Brokers: p.brokersOf(m),
 			Values: wiring.NotesOf[contract.ContextValueInfo](offer), Tenants: tenantsIn(p.All, m),
 		}
+		modules[i].Tenants.TopicsWithoutTenant = topicsWithoutTenant(p.All, m)
 	}
 	return release.Declare(modules)
 }

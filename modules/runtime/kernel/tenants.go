@@ -5,12 +5,12 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 
 	"github.com/go-kit/kit/endpoint"
 
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/messaging/inlets"
+	"holon/transport/contract"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/tenancy"
 )
@@ -23,6 +23,10 @@ type TenantParts struct {
 	// SharedTables has the arguments of modules.SharedTables.
 	SharedTables []string
 	Sources      inlets.TenantSources
+	// OfEvents has an element for each part modules.TenantOf or modules.TenantOfPublisher.
+	OfEvents []EventTenant
+	// Signals has the topics of the parts modules.Signal.
+	Signals []contract.TopicInfo
 }
 
 // ProgramTenants returns what the modules of a program declare together. It has no Value if the program has no tenants.
@@ -84,21 +88,9 @@ func validateTenants(all []Module) error {
 				return fmt.Errorf("module %q declares the first tenant %s, and another %s: keep one modules.FirstTenant", m.Name, d.First.ID, program.First.ID)
 			}
 		}
-		if err := validateTenantSources(m); err != nil {
+		if err := cmp.Or(validateEventTenants(all, m), validateTopicsForAll(all, m), validateSignalTenants(all, m)); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-func validateTenantSources(m Module) error {
-	var topics []string
-	for _, s := range m.Tenants.Sources {
-		if !hasTopic(m.Inbound, s.Topic) || slices.Contains(topics, s.Topic) || m.Tenants.IsShared {
-			return fmt.Errorf("module %q takes modules.TenantOf once for each of its Inbound topics, and not with SharedByTenants: remove it for %s",
-				m.Name, s.Topic)
-		}
-		topics = append(topics, s.Topic)
 	}
 	return nil
 }

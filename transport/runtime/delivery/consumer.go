@@ -39,6 +39,8 @@ type ConsumerParams struct {
 	HasCrashed bool
 	// SharedCommits lets handlers share a transaction, as modules.SharedCommits describes.
 	SharedCommits bool
+	// TenantRules has a rule for each topic whose handlers do not get the publisher's tenant.
+	TenantRules map[string]consumer.TenantRule
 }
 
 // NewConsumer validates the subscriptions against the declared subscribers, and returns their consumer.
@@ -50,6 +52,6 @@ func NewConsumer(p ConsumerParams) (*consumer.Consumer, error) {
 	return consumer.New(consumer.Config{
 		Module: p.Module, Ports: p.Ports, Middleware: p.Middleware, Source: p.Source, Settings: p.Settings, Log: p.Log,
 		Release: p.Release, Tracer: p.Tracer, Now: cmp.Or(p.Clock, NewClock(p.Log)).now, Metrics: consumerMetrics{p.Metrics},
-		HasCrashed: p.HasCrashed, SharedCommits: p.SharedCommits,
+		HasCrashed: p.HasCrashed, SharedCommits: p.SharedCommits, TenantRules: p.TenantRules,
 	}, p.Declared, subscriptions)
 }

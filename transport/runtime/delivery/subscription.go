@@ -76,6 +76,21 @@ func withDecodedPayload[E any](fn func(context.Context, E) error) func(context.C
 	}
 }
 
+// TenantReader returns a function for consumer.TenantRule.Read. It decodes an event as a handler would, and passes it to tenant. If that
+// function returns an error, the event is parked.
+func TenantReader[E any](tenant func(E) (tenancy.Tenant, error)) func(context.Context, *model.Event) (tenancy.Tenant, error) {
+	return func(ctx context.Context, event *model.Event) (t tenancy.Tenant, err error) {
+		defer model.RecoverPanic(&err)
+		err = withDecodedPayload(func(_ context.Context, e E) (err error) {
+			if t, err = tenant(e); err != nil {
+				return fmt.Errorf("%w: the event names no tenant for modules.TenantOf: %w", model.ErrPermanent, err)
+			}
+			return nil
+		})(ctx, event)
+		return t, err
+	}
+}
+
 // Subscription is a subscriber together with its handlers.
 type Subscription struct {
 	contract.Subscriber

@@ -172,13 +172,14 @@ func (p *storePlan) topicsWithLaterFields(known []Finding) (findings []Finding) 
 	return findings
 }
 
-// checkWork adds what only the command check looks for: undeclared context values, and the keys of functions that look unchanged.
+// checkWork adds what only the command check looks for: undeclared context values, events without a tenant, and the keys of functions that
+// look unchanged.
 func (p *storePlan) checkWork(ctx context.Context) error {
 	if p.last == nil || p.next == nil {
 		return nil
 	}
 	return p.readWork(ctx, func(c workCounter) error {
-		return cmp.Or(keyJudge{c}.reportUnexplained(ctx, p.topics), valueJudge{c}.reportUndeclared(ctx))
+		return cmp.Or(keyJudge{c}.reportUnexplained(ctx, p.topics), valueJudge{c}.reportUndeclared(ctx), c.reportEventsWithoutTenant(ctx))
 	})
 }
 

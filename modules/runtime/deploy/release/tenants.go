@@ -3,6 +3,7 @@ package release
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,8 @@ type Tenants struct {
 	First tenancy.Tenant
 	// TenantOfMessage returns the tenant of a message from a webhook or broker.
 	TenantOfMessage func(topic string, data []byte) (tenancy.Tenant, error)
+	// TopicsWithoutTenant names the topics of shared modules whose handlers in this module get no tenant.
+	TopicsWithoutTenant []string
 }
 
 // Name returns the name of the tenant's context value.
@@ -80,5 +83,32 @@ func (c workCounter) reportTenantChange(ctx context.Context) error {
 		f.Change = "the declaration of tenants has changed, so waiting work gets other keys"
 	}
 	p.findings = append(p.findings, f)
+	return nil
+}
+
+// reportEventsWithoutTenant names each subscriber that gets this shared module's events without a tenant. It refuses nothing, because the
+// handler may need none, or set one itself. It counts the waiting work that was published with a tenant, which release 0.6 has passed on.
+func (c workCounter) reportEventsWithoutTenant(ctx context.Context) error {
+	p := c.plan
+	for _, topic := range p.topics {
+		for _, subscriber := range p.own.declared.Topics[topic].Subscribers {
+			tenants := p.own.declared.Modules[moduleOf(subscriber)].tenants
+			if !slices.Contains(tenants.TopicsWithoutTenant, topic) {
+				continue
+			}
+			f := Finding{Name: subscriber + ":" + topic, Level: Unchecked, Module: p.Module(),
+				Change: fmt.Sprintf("subscriber %s gets the shared topic %s without a tenant: if its handler needs one, and does not set it, "+
+					"add modules.TenantOf or modules.TenantOfPublisher", subscriber, topic)}
+			err := valueJudge{c}.forEach(ctx, topic, subscriber, func(values string, countIn func(*Finding) *int) {
+				if tenants.Name().In(values).ID != "" {
+					*countIn(&f)++
+				}
+			})
+			if err != nil {
+				return err
+			}
+			p.report(f)
+		}
+	}
 	return nil
 }

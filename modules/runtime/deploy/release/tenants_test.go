@@ -202,3 +202,16 @@ func TestPoliciesAreJudgedBeforeMigrating(t *testing.T) {
 		require.Equal(t, "bill:policies", s.deploy("3", program(applied...)), "without the declaration, no policy would apply")
 	})
 }
+
+func TestCheckNamesSharedEventsWithoutTenant(t *testing.T) {
+	t.Parallel()
+	shared := withTopic(newBilling(byNumber, byNumber).Module, sent).With(modules.SharedByTenants())
+	mail := moduleOf("mail").With(modules.Tenant(tenant), modules.Job(sent, postpone))
+	onEachEngine(t, func(t *testing.T, s *site) {
+		require.Empty(t, s.deploy("1", shared, mail))
+		s.publish(as(t, "a"), sent.Fact(invoice{"1001"}))
+		s.publish(t.Context(), sent.Fact(invoice{"1002"}))
+		require.Equal(t, "unchecked mail.jobs:bill.sent (1 waiting event)", s.check("2", shared, mail))
+		require.Empty(t, s.check("2", shared, mail.With(modules.TenantOfPublisher(sent))))
+	})
+}

@@ -37,6 +37,8 @@ type Config struct {
 	// Now is the clock that decides when the records of handled events (receipts) are old enough to delete.
 	Now     func() time.Time
 	Metrics Metrics
+	// TenantRules has a rule for each topic whose handlers do not get the publisher's tenant.
+	TenantRules map[string]TenantRule
 }
 
 // Metrics is the part of a node's metrics that a consumer updates.

@@ -82,6 +82,7 @@ func newSubscriberHandler(c *Consumer, s contract.Subscriber, runner *jobs.Runne
 		h.byTopic[handler.Topic.Name] = handler
 	}
 	errs = append(errs, validateForgetHandler(s, h.forget != nil))
+	h.widenForget()
 	for _, t := range s.Topics {
 		info := t.Info()
 		handler, ok := h.byTopic[info.Name]
@@ -212,13 +213,18 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 		h.cfg.Log.ErrorContext(ctx, "could not decode an event", "subscriber", h.subscriber.Name, "err", err)
 		return err
 	}
-	ctx, span := h.startSpan(model.ContextOf(ctx, e), e)
+	e.RemovedFields = h.removedFields(e, m)
+	ctx, tenantErr := h.contextOf(ctx, e)
+	ctx, span := h.startSpan(ctx, e)
 	ctx = callctx.WithCause(jobs.WithAttemptOf(ctx, m.Metadata), e.ID)
-	ran, err := h.dispatch(ctx, e, replay, m)
+	ran, err := h.dispatch(ctx, e, replay, m, tenantErr)
 	if errors.Is(err, jobs.ErrRunning) {
 		span.SetAttributes(attribute.Bool("holon.running", true))
 		span.End()
 		return err
+	}
+	if err != nil {
+		err = h.explainMissingTenant(e, err)
 	}
 	if parksEvent(ctx, err) {
 		err = h.runParkedHook(ctx, e, err)
@@ -272,8 +278,8 @@ func (h *subscriberHandler) runParkedHook(ctx context.Context, e *model.Event, f
 }
 
 // dispatch runs the handler of the event's topic, in the transaction that also records the event as handled. A panic of the handler
-// counts as a failed attempt.
-func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay string, m *message.Message) (ran bool, err error) {
+// counts as a failed attempt. tenantErr is the error of contextOf, which counts only if this release can read the event.
+func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay string, m *message.Message, tenantErr error) (ran bool, err error) {
 	defer model.RecoverPanic(&err)
 	handler, err := h.handlerFor(e, m.Metadata[model.AttrRelease])
 	if err != nil {
@@ -283,7 +289,9 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 	if handled, err := h.wasHandledUnderOtherName(ctx, r, m); handled || err != nil {
 		return false, err
 	}
-	e.RemovedFields = h.removedFields(e, m)
+	if tenantErr != nil {
+		return false, tenantErr
+	}
 	if handler.Prepare != nil || h.middleware != nil {
 		return h.jobs.Await(ctx, jobs.Request{
 			Receipt: r, Event: e, Round: m.Metadata[model.AttrRound], NoWait: m.Metadata[model.AttrNoWait] != "",
@@ -329,7 +337,11 @@ func (h *subscriberHandler) runWithSuccessors(ctx context.Context, call *queuedH
 			break
 		}
 		e.RemovedFields = h.removedFields(e, m)
-		ctx := callctx.WithCause(model.ContextOf(ctx, e), e.ID)
+		ctx, err := h.contextOf(ctx, e)
+		if err != nil {
+			break
+		}
+		ctx = callctx.WithCause(ctx, e.ID)
 		startSpan := sync.OnceValues(func() (context.Context, trace.Span) { return h.startSpan(ctx, e) })
 		next := h.writer.newCall(ctx, h.receiptFor(e, replay), func(ctx context.Context) (err error) {
 			defer model.RecoverPanic(&err)
