@@ -77,10 +77,6 @@ func (c *clinic) addVisits(t *testing.T, owner string) {
 
 // addState appends to the state of the visit in each tenant that ctx may see.
 func (c *clinic) addState(ctx context.Context, v visit, state string) error {
-	if id, err := tenant.Of(ctx); err == nil {
-		_, err := c.db.ExecContext(ctx, `UPDATE visits SET state = state || $2 WHERE number = $1 AND tenant = $3`, v.Number, " "+state, id)
-		return err
-	}
 	_, err := c.db.ExecContext(ctx, `UPDATE visits SET state = state || $2 WHERE number = $1`, v.Number, " "+state)
 	return err
 }
