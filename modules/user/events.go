@@ -18,16 +18,22 @@ type Changed struct {
 // The module's topics. Their key is the account's ID. Only changes of the profile are published, not changes of the account's roles or
 // order totals.
 //
-// A person may belong to several tenants. So in a program with tenants, the statements of these topics' handlers see the rows of all.
+// A person may belong to several tenants. So in a program with tenants, the handlers of WasUpdated and WasDeleted see the rows of all. A new
+// account has no rows yet, and the handlers of WasCreated get no tenant.
 var (
 	WasCreated = newTopic("user.created")
-	WasUpdated = newTopic("user.updated")
-	WasDeleted = newTopic("user.deleted")
+	WasUpdated = forAllTenants(newTopic("user.updated"))
+	WasDeleted = forAllTenants(newTopic("user.deleted"))
 )
 
 func newTopic(name string) contract.Topic[Changed] {
-	return contract.Topic[Changed]{Name: name, Schema: 1, ConcernsAllTenants: true,
+	return contract.Topic[Changed]{Name: name, Schema: 1,
 		Key:     func(c Changed) string { return c.ID },
 		Version: func(c Changed) int64 { return c.Version },
 	}
+}
+
+func forAllTenants(t contract.Topic[Changed]) contract.Topic[Changed] {
+	t.ConcernsAllTenants = true
+	return t
 }

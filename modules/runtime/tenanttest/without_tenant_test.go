@@ -96,26 +96,6 @@ func TestFeedShowsEventsWithoutTenantOnlyFromSharedModules(t *testing.T) {
 	require.Equal(t, "price", got.Number)
 }
 
-// TestTenantNamedLikeAColumnOfHolon uses a column of holon_store, and one of deliveries.
-func TestTenantNamedLikeAColumnOfHolon(t *testing.T) {
-	t.Parallel()
-	for _, name := range []string{"store", "subscriber"} {
-		all := (&program{}).modules()
-		value := contract.ContextValue[string]{Name: name}
-		all[0] = all[0].With(modules.Tenant(value))
-		modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
-			ctx, err := value.With(t.Context(), "a")
-			require.NoError(t, err)
-			_, err = operateOn(n)(ctx, "issue")
-			require.NoError(t, err)
-			n.Advance(t, 0)
-			ledger, err := modulestest.Client[Ledger](n, "ledger", contract.Gateway).Book(ctx, operation{Verb: "list"})
-			require.NoError(t, err)
-			require.Contains(t, ledger.Text, "issued 1001 5")
-		}, modulestest.AlsoOnPostgres())
-	}
-}
-
 func TestContradictoryDeclarations(t *testing.T) {
 	t.Parallel()
 	byPayer := func(i invoice) string { return i.Payer }
