@@ -145,7 +145,8 @@ func (f *Feed[E]) subscribe(ctx context.Context) (*feedSubscription[E], error) {
 	sub := &feedSubscription[E]{clients: &f.clients, client: client}
 	if tenant.IsAll {
 		sub.close()
-		cmp.Or(httpchain.LoggerOf(ctx), slog.Default()).ErrorContext(ctx, "a feed has refused a client", "err", errAllTenants)
+		log := cmp.Or(httpchain.LoggerOf(ctx), slog.Default()) //nolint:forbidigo // only a request has a logger in its context
+		log.ErrorContext(ctx, "a feed has refused a client", "err", errAllTenants)
 		return nil, errAllTenants
 	}
 	if tenant.ID != "" && !recheck.Covers(ctx, tenant.ID) {

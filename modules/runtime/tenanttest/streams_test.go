@@ -141,7 +141,7 @@ func (s *liveSite) open(ctx context.Context, t *testing.T, id, path string) live
 		r.Header.Set("Connection", "Upgrade")
 		r.Header.Set("Upgrade", "websocket")
 	}
-	response, err := s.server.Client().Do(r) //nolint:bodyclose // closed when ctx ends
+	response, err := s.server.Client().Do(r)
 	require.NoError(t, err)
 	context.AfterFunc(ctx, func() { _ = response.Body.Close() })
 	require.Less(t, response.StatusCode, http.StatusMultipleChoices)

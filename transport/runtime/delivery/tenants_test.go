@@ -353,3 +353,46 @@ func TestTimerFiresDuringAnotherTenantsBurst(t *testing.T) {
 		require.Equal(t, 2*256, position, "after one batch of each burst")
 	})
 }
+
+// The refused timers leave one place in each batch.
+func TestTimersPassThoseOfARefusedTenant(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newTenantFixture(t)
+		h.settings.MaxBacklog = 300
+		h.build(t)
+		for id, count := range map[string]int{"a": 255, "b": 25} {
+			due := time.Now().Add(-time.Duration(count) * time.Minute)
+			require.NoError(t, h.shop.Update(as(t, id), func(ctx context.Context) (err error) {
+				for _, s := range salesOf(count, 1) {
+					err = errors.Join(err, h.outbox.PublishAt(ctx, due, repaid.Fact(s)))
+				}
+				return err
+			}))
+		}
+		h.sellAs(t, "a", salesOf(300, 1)...)
+		_, err := h.outbox.Retry(t.Context(), model.Filter{}) // it counts the backlog
+		require.NoError(t, err)
+		h.startOutbox(t)
+		advance(500 * time.Millisecond)
+		require.Len(t, h.sales(t), 300+25)
+	})
+}
+
+func TestNewJobsTakeTurnsWithRetries(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newFixture(t)
+		h.settings.Retry = slices.Repeat([]time.Duration{time.Millisecond}, 100)
+		h.runJobs(t, 1, func(_ context.Context, s sale) error {
+			if s.Key == "new" {
+				return nil
+			}
+			<-time.After(time.Second)
+			return errors.New("refused")
+		})
+		require.NoError(t, h.publish(t.Context(), sold, salesOf(3, 1)...))
+		advance(10500 * time.Millisecond)
+		require.NoError(t, h.publish(t.Context(), sold, sale{Key: "new", Version: 1}))
+		advance(3 * time.Second)
+		require.Len(t, h.postings(t), 1)
+	})
+}

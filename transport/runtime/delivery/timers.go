@@ -79,20 +79,23 @@ func (r *timerRunner) fireDueTimers(ctx context.Context) (wait time.Duration, er
 	if !r.isLeader() && (!r.leaderSkips.Swap(false) || r.isDraining()) {
 		return maxTimerSleep, nil
 	}
+	var refused refusedTenants
 	for ctx.Err() == nil {
 		now := r.clock.now()
-		due, next, err := r.store.DueTimers(ctx, r.topics, now, timerBatchSize)
+		due, next, err := r.dueTimers(ctx, now, refused.ids)
 		switch {
 		case err != nil:
 			return timerRetryDelay, err
+		case len(due) == 0 && refused.reason != nil:
+			return timerRetryDelay, refused.reason
 		case len(due) == 0 && next.IsZero():
 			return maxTimerSleep, nil
 		case len(due) == 0:
 			return min(max(next.Sub(now), 0), maxTimerSleep), nil
 		}
-		err = r.fireAdmitted(ctx, due)
+		err = r.fireAdmitted(ctx, due, &refused)
 		if r.hasTenants && len(due) == timerBatchSize && !time.Now().Before(r.nextLookBehind) {
-			err = cmp.Or(err, r.fireBehindBurst(ctx, due))
+			err = cmp.Or(err, r.fireBehindBurst(ctx, due, &refused))
 		}
 		if err != nil {
 			return timerRetryDelay, err
@@ -101,31 +104,48 @@ func (r *timerRunner) fireDueTimers(ctx context.Context) (wait time.Duration, er
 	return 0, nil
 }
 
-// fireAdmitted fires the timers of the tenants that may publish. It returns the refusal of any other.
-func (r *timerRunner) fireAdmitted(ctx context.Context, due []model.Timer) (refusal error) {
-	isAdmitted := make(map[string]bool)
+// refusedTenants are those whose timers wait until the next check, because the outbox refuses their events.
+type refusedTenants struct {
+	ids    []string
+	reason error
+}
+
+// dueTimers returns a batch of timers that leaves out some tenants. next is known only if it leaves out none.
+func (r *timerRunner) dueTimers(ctx context.Context, now time.Time, except []string) (due []model.Timer, next time.Time, err error) {
+	switch {
+	case except == nil:
+		return r.store.DueTimers(ctx, r.topics, now, timerBatchSize)
+	case r.hasTenants:
+		due, err = r.store.DueTimersExcept(ctx, except, r.topics, now, timerBatchSize)
+	}
+	return due, time.Time{}, err
+}
+
+// fireAdmitted fires the timers of the tenants that may publish, and adds the others to refused.
+func (r *timerRunner) fireAdmitted(ctx context.Context, due []model.Timer, refused *refusedTenants) error {
 	for _, tenant := range tenantsOfTimers(due) {
-		err := r.admit(tenant)
-		isAdmitted[tenant.ID] = err == nil
-		refusal = cmp.Or(refusal, err)
+		if err := r.admit(tenant); err != nil {
+			refused.ids = append(refused.ids, tenant.ID)
+			refused.reason = err
+		}
 	}
 	admitted := slices.DeleteFunc(slices.Clone(due), func(t model.Timer) bool {
 		_, tenant := tenancy.Split(t.Key)
-		return !isAdmitted[tenant.ID]
+		return slices.Contains(refused.ids, tenant.ID)
 	})
 	if len(admitted) == 0 {
-		return refusal
+		return nil
 	}
-	return cmp.Or(r.store.Fire(ctx, admitted, r.fire), refusal)
+	return r.store.Fire(ctx, admitted, r.fire)
 }
 
 // fireBehindBurst fires due timers of the tenants that have none in a full batch.
-func (r *timerRunner) fireBehindBurst(ctx context.Context, batch []model.Timer) (failure error) {
+func (r *timerRunner) fireBehindBurst(ctx context.Context, batch []model.Timer, refused *refusedTenants) (failure error) {
 	began := time.Now()
 	defer func() {
 		r.nextLookBehind = time.Now().Add(max(lookBehindPause, lookBehindPauseFactor*time.Since(began)))
 	}()
-	var served []string
+	served := slices.Clone(refused.ids)
 	for i := 0; i < maxLookBehindBatches && len(batch) == timerBatchSize; i++ {
 		for _, tenant := range tenantsOfTimers(batch) {
 			served = append(served, tenant.ID)
@@ -135,7 +155,7 @@ func (r *timerRunner) fireBehindBurst(ctx context.Context, batch []model.Timer) 
 		if err != nil {
 			return err
 		}
-		failure = cmp.Or(failure, r.fireAdmitted(ctx, batch))
+		failure = cmp.Or(failure, r.fireAdmitted(ctx, batch, refused))
 	}
 	return failure
 }

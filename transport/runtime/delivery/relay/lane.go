@@ -100,13 +100,20 @@ func (l *lane) removeDue(gone func(*queuedDelivery) bool) {
 func (l *lane) takeDueOrProbe(lim sendLimits) (batch, retries []*queuedDelivery) {
 	lim = l.limitToProbe(lim, len(l.group.failing), l.firstAttempts.len() > 0)
 	room := lim.placesFor(l)
-	retries = l.retries.take(min(lim.retries, room))
+	leftForRetries := room - min(lim.firstAttempts, l.firstAttempts.len(), l.halfOf(room))
+	retries = l.retries.take(min(lim.retries, leftForRetries))
 	batch = l.firstAttempts.take(min(lim.firstAttempts, room-len(retries)))
 	for _, d := range l.probesAmong(batch, retries) {
 		l.beginProbe(&d.probesLane)
 	}
 	l.addInFlight(len(batch) + len(retries))
 	return batch, retries
+}
+
+// halfOf divides places between first attempts and retries, so that neither kind starves. The two take turns at an odd place.
+func (l *lane) halfOf(places int) int {
+	taken := l.firstAttempts.taken + l.retries.taken
+	return places/2 + places%2*(taken%2)
 }
 
 // endBackoff is called when the subscriber has accepted a delivery of the lane.

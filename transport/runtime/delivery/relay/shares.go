@@ -1,15 +1,19 @@
 package relay
 
-import "holon/transport/runtime/tenancy"
+import (
+	"slices"
+
+	"holon/transport/runtime/tenancy"
+)
 
 // This file divides the memory of a subscriber's queue among tenants, so that the reader gets past one tenant's backlog.
 //
-// Any tenant may use the first half of the queue. Beyond that, a tenant may have a small share of what is still free. Its further
-// deliveries stay in the log, and the reader comes back for them when the tenant has space again. So the queue is full only when some
-// hundred tenants each have a backlog.
+// Any tenant may use the first half of the queue. Beyond that, a tenant may have a share of what is still free, which is smaller among many
+// tenants. Its further deliveries stay in the log, and the reader comes back for them when the tenant has space again. So the queue is full
+// only when some hundred tenants each have a backlog.
 
-// freeSpaceShares is the number by which the free space is divided for one tenant's share.
-const freeSpaceShares = 128
+// maxShares limits the number by which the free space is divided for one tenant's share.
+const maxShares = 128
 
 // unreadRange has the ids between which the reader has left a tenant's deliveries in the log. after is exclusive. last is inclusive, and
 // known only on SQLite.
@@ -44,7 +48,11 @@ func (q *keyQueues) roomFor(tenant string) int {
 	if !q.hasTenants {
 		return free
 	}
-	share := divideRoundingUp(free, freeSpaceShares)
+	tenants := 0
+	for _, g := range q.groups {
+		tenants = max(tenants, len(g.lanes))
+	}
+	share := divideRoundingUp(free, min(2*(tenants+1), maxShares))
 	return max(free-q.limit/2, share-q.sizeOf(tenant), 0)
 }
 
@@ -56,10 +64,18 @@ func (q *keyQueues) needsRefill() bool {
 	return q.size <= q.limit/2
 }
 
-// needsRefillOf is like needsRefill, for a tenant in q.unread.
+// needsRefillOf is like needsRefill, for a tenant in q.unread. If all its deliveries in memory wait, any room is worth a read.
 func (q *keyQueues) needsRefillOf(tenant string) bool {
 	room := q.roomFor(tenant)
-	return room > 0 && room >= min(q.sizeOf(tenant), q.pageSpace())
+	return room > 0 && (room >= min(q.sizeOf(tenant), q.pageSpace()) || !q.hasWorkOf(tenant))
+}
+
+// hasWorkOf reports whether a tenant has a delivery that is due or in flight.
+func (q *keyQueues) hasWorkOf(tenant string) bool {
+	return slices.ContainsFunc(q.groups, func(g *sendGroup) bool {
+		l := g.lanes[tenant]
+		return l != nil && l.inFlight+l.firstAttempts.len()+l.retries.len() > 0
+	})
 }
 
 // pageSpace is ReadBatchSize, or less if a test has lowered the limit.

@@ -14,7 +14,7 @@ func TestQueueHasRoomBesideHundredsOfBacklogs(t *testing.T) {
 	t.Parallel()
 	q := newKeyQueues(maxQueued)
 	q.hasTenants = true
-	for i := range 400 {
+	for i := range 250 {
 		tenant := tenancy.Tenant{ID: fmt.Sprint(i)}
 		require.True(t, q.needsRefill())
 		require.Positive(t, q.roomFor(tenant.ID))
@@ -24,6 +24,7 @@ func TestQueueHasRoomBesideHundredsOfBacklogs(t *testing.T) {
 		require.False(t, q.needsRefillOf(tenant.ID))
 	}
 	require.Equal(t, maxQueued/2, q.sizeOf("0"))
+	require.Greater(t, q.sizeOf("1"), 4000, "the waiting deliveries of one key must not soon stop a tenant's other keys")
 	q.removeAllNotInFlight()
 	require.Empty(t, q.defaultGroup.lanes)
 }

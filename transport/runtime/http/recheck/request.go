@@ -3,6 +3,7 @@ package recheck
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -140,14 +141,13 @@ func (r *Request) ask(ctx context.Context) error {
 
 func (r *Request) warnUnconfirmed(cause error) {
 	r.chain.unconfirmedWarning.Do(func() {
-		r.warn("a stream was ended, because the middleware could not confirm its tenant", "err", cause,
+		r.log().Warn("a stream was ended, because the middleware could not confirm its tenant", "err", cause,
 			"hint", "a middleware that limits or counts requests should skip those for which web.IsRecheck is true")
 	})
 }
 
-func (r *Request) warn(message string, attrs ...any) {
-	ctx := r.original.Context()
-	httpchain.LoggerOf(ctx).WarnContext(ctx, message, append([]any{"path", r.original.URL.Path}, attrs...)...)
+func (r *Request) log() *slog.Logger {
+	return httpchain.LoggerOf(r.original.Context()).With("path", r.original.URL.Path)
 }
 
 // FollowsFeed reports whether [Covers] has returned true for the request, which is then a stream even before its response begins.
@@ -165,7 +165,7 @@ func Covers(ctx context.Context, id string) bool {
 		return true
 	}
 	r.chain.uncoveredWarning.Do(func() {
-		r.warn("a feed disconnects its clients every 5 s, because the handler sets their tenant, and holon cannot check it again",
+		r.log().Warn("a feed disconnects its clients every 5 s, because the handler sets their tenant, and holon cannot check it again",
 			"hint", "set the tenant in a middleware that you pass to modules.RouteMiddleware")
 	})
 	return false
