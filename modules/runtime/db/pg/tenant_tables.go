@@ -8,6 +8,7 @@ import (
 
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlrows"
+	"holon/modules/runtime/db/sqlscan"
 	"holon/modules/runtime/db/sqltree"
 	"holon/modules/runtime/db/tenanttables"
 	"holon/transport/runtime/tenancy"
@@ -22,6 +23,8 @@ type declaredTable struct {
 	// isRestricted is true if a restrictive policy names the tenant's column.
 	isOpen, isOpenForWrites, isRestricted bool
 }
+
+type tablesByID map[int64]*declaredTable
 
 // policy is a row of pg_policy. Its expression is empty if it has no USING.
 type policy struct {
@@ -49,8 +52,8 @@ const selectPolicies = `SELECT c.oid::bigint, nspname::text, relname::text, poln
 	ORDER BY relname, polname`
 
 // readTables returns the tables in the order of their names, and by their OIDs.
-func (p tenantProtection) readTables(ctx context.Context, db sqlrows.Querier) (all []*declaredTable, byID map[int64]*declaredTable, err error) {
-	byID = make(map[int64]*declaredTable)
+func (p tenantProtection) readTables(ctx context.Context, db sqlrows.Querier) (all []*declaredTable, byID tablesByID, err error) {
+	byID = make(tablesByID)
 	var id int64
 	var schema, name string
 	var hasPolicy bool
@@ -100,10 +103,12 @@ func (p tenantProtection) tableGaps(ctx context.Context, db sqlrows.Querier) (ga
 	return append(gaps, tenanttables.KeyGaps(keys)...), err
 }
 
-// selectForeignKeys yields the two tables of each key in the schemas $1, and their columns, which are separated by line breaks. The last column is
-// ForeignKey.SetsNull; before PostgreSQL 15, an action cannot name columns. A key that only one partition has counts as that of its table.
-const selectForeignKeys = `SELECT coalesce(pg_partition_root(conrelid)::oid, conrelid)::bigint, coalesce(pg_partition_root(confrelid)::oid, confrelid)::bigint,
-		string_agg(lower(own.attname), E'\n' ORDER BY place), string_agg(lower(other.attname), E'\n' ORDER BY place),
+// selectForeignKeys yields the two tables of each key in the schemas $1, and their columns, which are separated by line breaks. The last
+// column is ForeignKey.SetsNull; before PostgreSQL 15, an action cannot name columns. A key that only one partition has counts as that of
+// its table.
+const selectForeignKeys = `SELECT coalesce(pg_partition_root(conrelid)::oid, conrelid)::bigint,
+		coalesce(pg_partition_root(confrelid)::oid, confrelid)::bigint,
+		string_agg(own.attname::text, E'\n' ORDER BY place), string_agg(other.attname::text, E'\n' ORDER BY place),
 		bool_or(confupdtype = 'n' OR confdeltype = 'n' AND to_jsonb(k) ->> 'confdelsetcols' IS NULL)
 	FROM pg_constraint k JOIN pg_namespace n ON n.oid = connamespace, unnest(conkey, confkey) WITH ORDINALITY AS pair (own_number, other_number, place),
 		pg_attribute own, pg_attribute other
@@ -111,7 +116,7 @@ const selectForeignKeys = `SELECT coalesce(pg_partition_root(conrelid)::oid, con
 		AND (own.attrelid, own.attnum, other.attrelid, other.attnum) = (conrelid, own_number, confrelid, other_number)
 	GROUP BY k.oid, conname, conrelid, confrelid ORDER BY conname`
 
-func (p tenantProtection) readForeignKeys(ctx context.Context, db sqlrows.Querier, tables map[int64]*declaredTable) ([]tenanttables.ForeignKey, error) {
+func (p tenantProtection) readForeignKeys(ctx context.Context, db sqlrows.Querier, tables tablesByID) ([]tenanttables.ForeignKey, error) {
 	var keys []tenanttables.ForeignKey
 	var childID, parentID int64
 	var columns, parentColumns string
@@ -119,8 +124,8 @@ func (p tenantProtection) readForeignKeys(ctx context.Context, db sqlrows.Querie
 	err := sqlrows.ForEach(ctx, db, selectForeignKeys, []any{p.schemas}, []any{&childID, &parentID, &columns, &parentColumns, &setsNull}, func() {
 		if child, parent := tables[childID], tables[parentID]; child != nil && parent != nil {
 			keys = append(keys, tenanttables.ForeignKey{
-				Table: child.name, Columns: strings.Split(columns, "\n"), TenantColumn: child.tenantColumn, SetsNull: setsNull,
-				Parent: parent.name, ParentColumns: strings.Split(parentColumns, "\n"), ParentTenantColumn: parent.tenantColumn,
+				Table: child.name, Columns: strings.Split(sqlscan.Fold(columns), "\n"), TenantColumn: child.tenantColumn, SetsNull: setsNull,
+				Parent: parent.name, ParentColumns: strings.Split(sqlscan.Fold(parentColumns), "\n"), ParentTenantColumn: parent.tenantColumn,
 			})
 		}
 	})

@@ -16,7 +16,8 @@ import (
 )
 
 // BenchmarkPolicy compares statements under a policy with the same statements in a module without tenants, which have the filter in their
-// WHERE. Each is for another of 100 tenants with 1,000 rows. The two kinds take turns, and the metric ratio is the median of their relative rates.
+// WHERE. Each is for another of 100 tenants with 1,000 rows. The two kinds take turns, and the metric ratio is the median of their relative
+// rates.
 func BenchmarkPolicy(b *testing.B) {
 	for _, typ := range []string{"text", "uuid"} {
 		schema := `-- +holon portable
@@ -41,7 +42,8 @@ func BenchmarkPolicy(b *testing.B) {
 	}
 }
 
-// turnOf returns a function that runs a statement 500 times, and returns how long that took. Writes share a commit, which would hide their cost.
+// turnOf returns a function that runs a statement 500 times, and returns how long that took. Writes share a commit, which would hide their
+// cost.
 func turnOf(b *testing.B, db *sql.DB, statement string) func() time.Duration {
 	b.Helper()
 	ids := make([]any, 100)

@@ -1,8 +1,8 @@
 // Package rowsecurity enforces the policies of a module with tenants on SQLite, which has no row-level security of its own.
 // docs/reference/tenants.md has the rules.
 //
-//   - SQLite cannot store a policy. So [ForSQLite] removes the policies from the migrations (migrations.go), and [Declarations] learn from the same
-//     files which policy each table has at their end (policy.go).
+//   - SQLite cannot store a policy. So [ForSQLite] removes the policies from the migrations (migrations.go), and [Declarations] learn from
+//     the same files which policy each table has at their end (policy.go).
 //   - [ReadSchema] compares those declarations with the file, and finds what the start must refuse (schema.go, keys.go). The file keeps a
 //     copy for the release before (saved.go).
 //   - An [Enforcer] wraps SQLite's driver (driver.go). In a tenant's statement, it replaces each table that is read with a subquery of the

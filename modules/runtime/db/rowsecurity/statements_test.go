@@ -22,6 +22,7 @@ const notesSchema = `
 	CREATE TABLE "My Tags" (tenant text NOT NULL, name text, PRIMARY KEY (tenant, name)) WITHOUT ROWID;
 	CREATE TABLE members (tenant text);
 	CREATE VIEW bodies AS WITH own AS (SELECT id, body FROM notes) SELECT * FROM own;
+	CREATE VIEW Übersicht AS SELECT count(*) FROM notes;
 	CREATE TRIGGER add_body INSTEAD OF INSERT ON bodies BEGIN UPDATE notes SET body = NEW.body; END;
 	CREATE TRIGGER count_changes AFTER UPDATE OF body ON notes BEGIN UPDATE notes SET changes = changes + 1 WHERE rowid = NEW.rowid; END;
 	INSERT INTO notes (id, tenant, body) VALUES (1, 'a', 'x'), (2, 'a', 'y');
@@ -48,7 +49,7 @@ func TestSQLiteSyntax(t *testing.T) {
 	before, err := rowsOf(asB, db, selectRows)
 	require.NoError(t, err)
 	for _, statement := range []string{
-		`SELECT * FROM main.notes`,
+		`SELECT * FROM main.notes, ÜBERSICHT`,
 		`SELECT NOTES.body FROM "main" . 'Notes' -- a comment`,
 		"SELECT t.name, n.body FROM [my tags] 't' NATURAL JOIN `notes` n ORDER BY 2",
 		`SELECT body FROM notes INDEXED BY by_body UNION ALL SELECT body FROM notes AS n NOT INDEXED`,

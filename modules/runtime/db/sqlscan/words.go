@@ -18,10 +18,12 @@ func Name(token string) string {
 	case "'", "$":
 		return token
 	}
-	return strings.Map(lowerASCII, token)
+	return Fold(token)
 }
 
-// lowerASCII folds a letter as both engines do.
+// Fold returns a name in lower case. Like both engines, it leaves the letters beyond ASCII as they are.
+func Fold(name string) string { return strings.Map(lowerASCII, name) }
+
 func lowerASCII(r rune) rune {
 	if 'A' <= r && r <= 'Z' {
 		return r + 'a' - 'A'

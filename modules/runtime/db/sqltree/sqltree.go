@@ -127,14 +127,14 @@ func (n *Node) Unquote() string {
 // Name returns the last two parts of a name such as main.notes.title, in lower case and without quotes.
 func (n *Node) Name() (qualifier, name string) {
 	if !strings.ContainsAny(n.Text, ".\"`['") {
-		return "", strings.ToLower(n.Text)
+		return "", sqlscan.Fold(n.Text)
 	}
 	if n.IsString() { // SQLite takes a string for a name where it expects one
-		return "", strings.ToLower(n.Unquote())
+		return "", sqlscan.Fold(n.Unquote())
 	}
 	for _, part := range namePartPattern.FindAllString(n.Text, -1) {
 		qualifier = name
-		name = strings.ToLower(sqlscan.Name(part))
+		name = sqlscan.Fold(sqlscan.Name(part))
 		if part[0] == '[' {
 			name = name[1 : len(name)-1]
 		}

@@ -88,7 +88,8 @@ func ParseCondition(ns sqltree.Nodes, table string) Condition {
 	return Condition{Column: column, Setting: setting}
 }
 
-// ColumnIn returns the column that a policy's expression compares with the tenant, also beside other conditions. It is empty if there is none.
+// ColumnIn returns the column that a policy's expression compares with the tenant, also beside other conditions. It is empty if there is
+// none.
 func ColumnIn(ns sqltree.Nodes, name tenancy.Name) (column string) {
 	ns = withoutParentheses(ns)
 	parts := ns.Split("AND", "OR")

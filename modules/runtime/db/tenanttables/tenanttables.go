@@ -1,5 +1,6 @@
-// Package tenanttables has the rules for the tables of a module with tenants that are the same on both engines. A policy declares a
-// table's tenant column (condition.go). keys.go judges foreign keys. Each engine reads the facts from its own catalog. A gap is a sentence that says why the start is refused, and what to do.
+// Package tenanttables has the rules for the tables of a module with tenants that are the same on both engines. A policy declares a table's
+// tenant column (condition.go). keys.go judges foreign keys. Each engine reads the facts from its own catalog. A gap is a sentence that
+// says why the start is refused, and what to do.
 package tenanttables
 
 import (
