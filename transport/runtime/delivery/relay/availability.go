@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// availability is what the relay knows about whether the subscriber accepts the deliveries of a sendGroup, or of a lane. queue.mu guards
-// the fields.
+// availability is what the relay knows about whether the subscriber accepts the deliveries of a sendGroup, or of a subqueue. queue.mu
+// guards the fields.
 //
 // The deliveries back off while the subscriber accepts none of them, for example because its disk is full or its module does not run.
 // Otherwise each event would fail separately, and cost a rolled back transaction. During the backoff the relay only sends a probe from time

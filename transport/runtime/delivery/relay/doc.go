@@ -74,9 +74,9 @@
 //
 // # Tenants
 //
-// Each tenant has a lane (lane.go) in each sendGroup. The lane with the fewest deliveries in flight sends next. A batch may have several
-// tenants, and the responses are judged for each: postponed deliveries pause their lane, and only a failed call pauses the group. A module
-// without tenants has one lane in each group, which never backs off by itself.
+// Each tenant has a subqueue (subqueue.go) in each sendGroup. The subqueue with the fewest deliveries in flight sends next. A batch may
+// have several tenants, and the responses are judged for each: postponed deliveries pause their subqueue, and only a failed call pauses
+// the group. A module without tenants has one subqueue in each group, which never backs off by itself.
 //
 // Each tenant also has a share of the queue's memory (shares.go). The reader leaves a tenant's further deliveries in the log, and goes on
 // with those of the others. Later it reads that tenant alone, from where it has left off, so each key keeps its order. The log has no index

@@ -24,7 +24,7 @@ const maxLoadedPayload = 256 << 10
 // queuedDelivery is a delivery in memory. queue.mu guards its mutable fields.
 type queuedDelivery struct {
 	model.Delivery
-	lane *lane
+	subqueue *subqueue
 	// snoozed is true if the handler has chosen the due time. jitter is the random part of a retry's due time.
 	snoozed bool
 	jitter  time.Duration
@@ -36,9 +36,9 @@ type queuedDelivery struct {
 	// time of that write.
 	savedReason   string
 	reasonSavedAt time.Time
-	// probesGroup is true while the delivery is the first of a batch that tests whether the subscriber is available again. probesLane is
+	// probesGroup is true while the delivery is the first of a batch that tests whether the subscriber is available again. probesSubqueue is
 	// the same for a test of its tenant.
-	probesGroup, probesLane bool
+	probesGroup, probesSubqueue bool
 	// loweredRate is true if an external receiver has rate-limited this delivery, and the relay has lowered its send rate because of
 	// that.
 	loweredRate bool
@@ -56,8 +56,8 @@ type queuedDelivery struct {
 	instance string
 	// tooOld lists the instances that have just responded that they need an upgrade for this job.
 	tooOld []string
-	// waitsAside is true if the last response came from model.NewAsideError. hasNews is true if another delivery of its key has arrived since it was
-	// last sent.
+	// waitsAside is true if the last response came from model.NewAsideError. hasNews is true if another delivery of its key has arrived
+	// since it was last sent.
 	waitsAside, hasNews bool
 	isInFlight          bool
 	// needsOwnMessage is true if the delivery has been a successor in a message of which no successor was committed. successorLimit, unless
@@ -76,19 +76,19 @@ func (d *queuedDelivery) isPostponed() bool { return d.Attempts == 0 && !d.snooz
 
 // moveTo changes the group of a delivery that is neither due nor scheduled. The caller holds queue.mu.
 func (d *queuedDelivery) moveTo(g *sendGroup) {
-	if g == d.lane.group {
+	if g == d.subqueue.group {
 		return
 	}
 	d.endProbe()
-	d.lane.resize(-1)
-	d.lane = g.laneOf(d.lane.tenant)
-	d.lane.resize(1)
+	d.subqueue.resize(-1)
+	d.subqueue = g.subqueueOf(d.subqueue.tenant)
+	d.subqueue.resize(1)
 }
 
-// endProbe lets the group and the lane send another probe, if d is one. The caller holds queue.mu.
+// endProbe lets the group and the subqueue send another probe, if d is one. The caller holds queue.mu.
 func (d *queuedDelivery) endProbe() {
-	d.lane.group.endProbe(&d.probesGroup)
-	d.lane.endProbe(&d.probesLane)
+	d.subqueue.group.endProbe(&d.probesGroup)
+	d.subqueue.endProbe(&d.probesSubqueue)
 }
 
 // keyQueues keeps a subscriber's deliveries in order, with one FIFO queue for each event key. Only the first delivery of a key, its
@@ -99,7 +99,7 @@ type keyQueues struct {
 	limit, loadedLimit int
 	// byKey has the deliveries of each event key, oldest first.
 	byKey map[string][]*queuedDelivery
-	// The next delivery of each event key is in its lane if it is due, and in scheduled if it is due later. groups includes
+	// The next delivery of each event key is in its subqueue if it is due, and in scheduled if it is due later. groups includes
 	// defaultGroup, which has all topics without a group of their own, and asideGroups, which are by the awaited service.
 	groups       []*sendGroup
 	defaultGroup *sendGroup
@@ -107,7 +107,7 @@ type keyQueues struct {
 	scheduled    dueTimeHeap
 	size         int
 	loadedEvents int // the number of deliveries that have their event
-	// hasTenants is true if the keys belong to tenants. backsOffByTenant is true if a postponed delivery then pauses only its lane.
+	// hasTenants is true if the keys belong to tenants. backsOffByTenant is true if a postponed delivery then pauses only its subqueue.
 	hasTenants, backsOffByTenant bool
 	// unread has the tenants whose further deliveries the reader has left in the log.
 	unread map[string]*unreadRange
@@ -130,9 +130,9 @@ func (q *keyQueues) full() bool { return q.size >= q.limit }
 // availabilityOf returns the availability that suffers if the subscriber postpones d.
 func (q *keyQueues) availabilityOf(d *queuedDelivery) *availability {
 	if q.backsOffByTenant {
-		return &d.lane.availability
+		return &d.subqueue.availability
 	}
-	return &d.lane.group.availability
+	return &d.subqueue.group.availability
 }
 
 // acceptedOthersSincePostponing reports whether the subscriber has accepted any delivery since it last answered d with "try later". If
@@ -154,11 +154,11 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	if i := slices.IndexFunc(q.groups, func(g *sendGroup) bool { return g.topic != "" && g.topic == delivery.Topic }); i >= 0 {
 		group = q.groups[i]
 	}
-	d := &queuedDelivery{Delivery: delivery, lane: group.laneOf(q.tenantOf(delivery.Key)), snoozed: model.PauseOf(&delivery) > 0}
+	d := &queuedDelivery{Delivery: delivery, subqueue: group.subqueueOf(q.tenantOf(delivery.Key)), snoozed: model.PauseOf(&delivery) > 0}
 	// Only the log needs these texts, which would cost memory.
 	d.Topic = ""
 	d.Reason = ""
-	d.lane.resize(1)
+	d.subqueue.resize(1)
 	q.size++
 	q.byKey[delivery.Key] = append(q.byKey[delivery.Key], d)
 	if len(q.byKey[delivery.Key]) == 1 {
@@ -203,7 +203,7 @@ func (q *keyQueues) unschedule(d *queuedDelivery) {
 		heap.Remove(&q.scheduled, i)
 		return
 	}
-	d.lane.removeDue(func(other *queuedDelivery) bool { return other == d })
+	d.subqueue.removeDue(func(other *queuedDelivery) bool { return other == d })
 }
 
 // scheduleFrontDelivery schedules a delivery that has reached the front of its key's queue. The delivery may be sent at its due time, or
@@ -213,14 +213,14 @@ func (q *keyQueues) scheduleFrontDelivery(d *queuedDelivery) {
 		heap.Push(&q.scheduled, d)
 		return
 	}
-	d.lane.markDue(d)
+	d.subqueue.markDue(d)
 }
 
-// releaseScheduled passes the scheduled deliveries that have become due to their lanes.
+// releaseScheduled passes the scheduled deliveries that have become due to their subqueues.
 func (q *keyQueues) releaseScheduled(now time.Time) {
 	for len(q.scheduled) > 0 && !q.scheduled[0].Due.After(now) {
 		d := heap.Pop(&q.scheduled).(*queuedDelivery)
-		d.lane.markDue(d)
+		d.subqueue.markDue(d)
 	}
 }
 
@@ -317,8 +317,8 @@ func (q *keyQueues) resetAttempts(retried map[int64]bool) (ids map[int64]bool) {
 	}
 	q.scheduled = slices.DeleteFunc(q.scheduled, func(d *queuedDelivery) bool {
 		if retried[d.ID] {
-			d.lane.firstAttempts.regular = append(d.lane.firstAttempts.regular, d)
-			d.lane.refile()
+			d.subqueue.firstAttempts.regular = append(d.subqueue.firstAttempts.regular, d)
+			d.subqueue.refile()
 		}
 		return retried[d.ID]
 	})
@@ -331,7 +331,7 @@ func (q *keyQueues) resetAttempts(retried map[int64]bool) (ids map[int64]bool) {
 func (q *keyQueues) retryPostponed() {
 	q.scheduled = slices.DeleteFunc(q.scheduled, func(d *queuedDelivery) bool {
 		if d.isPostponed() {
-			d.lane.markDue(d)
+			d.subqueue.markDue(d)
 		}
 		return d.isPostponed()
 	})
@@ -414,7 +414,7 @@ func (q *keyQueues) frontDeliveriesNotInFlight() map[*queuedDelivery]bool {
 
 // subtractFromCounters updates the counters for a delivery that leaves the queues.
 func (q *keyQueues) subtractFromCounters(d *queuedDelivery) {
-	d.lane.resize(-1)
+	d.subqueue.resize(-1)
 	if q.size--; d.Event != nil {
 		q.loadedEvents--
 	}

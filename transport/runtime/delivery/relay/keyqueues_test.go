@@ -122,8 +122,8 @@ func (m *queuesModel) remove(t *rapid.T) {
 		ids[id] = true
 	}
 	m.queues.remove(ids)
-	for key, lane := range m.open {
-		for _, id := range slices.Clone(lane) {
+	for key, subqueue := range m.open {
+		for _, id := range slices.Clone(subqueue) {
 			switch {
 			case !ids[id]:
 			case m.flying[id] != nil:
@@ -154,8 +154,8 @@ func (m *queuesModel) resetAttempts(t *rapid.T) {
 		m.due[d.ID], m.tried[d.ID] = time.Time{}, false
 	}
 	here := make(map[int64]bool)
-	for _, lane := range m.open {
-		for _, id := range lane {
+	for _, subqueue := range m.open {
+		for _, id := range subqueue {
 			here[id] = true
 		}
 	}
@@ -183,8 +183,8 @@ func (m *queuesModel) check(t *rapid.T) {
 	}
 	require.Equal(t, size, m.queues.size)
 	loaded := 0
-	for _, lane := range m.queues.byKey {
-		for _, d := range lane {
+	for _, subqueue := range m.queues.byKey {
+		for _, d := range subqueue {
 			if d.Event != nil {
 				loaded++
 			}

@@ -226,8 +226,8 @@ func (r *pollReader) hasRoomFor(key string) bool {
 // countDue counts a tenant's new deliveries that are ready to send. A page or two of these are enough. It leaves out topics with groups of
 // their own, which are read as far as the queue has space, to find the events behind another topic's burst. The caller holds queue.mu.
 func (r *pollReader) countDue(tenant string) int {
-	if l := r.queue.keys.defaultGroup.lanes[tenant]; l != nil {
-		return len(l.firstAttempts.regular)
+	if sq := r.queue.keys.defaultGroup.subqueues[tenant]; sq != nil {
+		return len(sq.firstAttempts.regular)
 	}
 	return 0
 }
@@ -299,7 +299,8 @@ func (r *pollReader) enqueueIfNew(d model.Delivery) bool {
 	return fits && !stale
 }
 
-// reloadAtRevision empties the queue, so that the next poll fills it again. revision is the log's current version. The caller holds queue.mu.
+// reloadAtRevision empties the queue, so that the next poll fills it again. revision is the log's current version. The caller holds
+// queue.mu.
 //
 // Deliveries in flight are marked as outdated, and are discarded if their attempt does not finish them. By then an operator may have
 // dropped them, or another node may be responsible for them.
@@ -392,8 +393,8 @@ func (r *pollReader) onRetry(map[int64]bool) {
 	r.queue.retryNow()
 }
 
-// runsSubscriberMaintenance reports whether this node runs the maintenance for the subscriber, such as the repair after a restore from a backup. That
-// is the node which delivers the first hash partition of the event keys (shard 0) to this subscriber.
+// runsSubscriberMaintenance reports whether this node runs the maintenance for the subscriber, such as the repair after a restore from a
+// backup. That is the node which delivers the first hash partition of the event keys (shard 0) to this subscriber.
 func (r *pollReader) runsSubscriberMaintenance() bool {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()

@@ -69,7 +69,7 @@ func (q *queue) takeDue(now time.Time, lim sendLimits, p places) (batch, retries
 			wait = min(wait, pause)
 			continue
 		}
-		wait = min(wait, g.wakeRestingLane(now))
+		wait = min(wait, g.allowNextProbe(now))
 		first, again := g.takeDueOrProbe(q.limitToPlaces(lim.without(len(batch), len(retries)), g, p))
 		batch = append(batch, first...)
 		retries = append(retries, again...)
@@ -106,14 +106,14 @@ func (q *queue) inFlight() (n int) {
 	return n
 }
 
-// endSending is called when a batch is no longer in flight. lanes has the lane from which each delivery was taken.
-func (q *queue) endSending(lanes []*lane) {
+// endSending is called when a batch is no longer in flight. subqueues has the subqueue from which each delivery was taken.
+func (q *queue) endSending(subqueues []*subqueue) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for i, l := range lanes {
-		l.addInFlight(-1)
-		if i+1 == len(lanes) || lanes[i+1] != l {
-			l.endTurn()
+	for i, sq := range subqueues {
+		sq.addInFlight(-1)
+		if i+1 == len(subqueues) || subqueues[i+1] != sq {
+			sq.endTurn()
 		}
 	}
 }
@@ -139,8 +139,8 @@ func (q *queue) setAside(d *queuedDelivery, f model.Failure) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.keys.defaultGroup.backoff.end(time.Now())
-	if l := q.keys.defaultGroup.lanes[d.lane.tenant]; l != nil {
-		l.endBackoff(time.Now())
+	if sq := q.keys.defaultGroup.subqueues[d.subqueue.tenant]; sq != nil {
+		sq.endBackoff(time.Now())
 	}
 	q.keys.setAside(d, f)
 }
@@ -160,21 +160,21 @@ func (q *queue) requeue(d *queuedDelivery, update func() (due time.Time)) {
 	q.keys.requeue(d, update())
 }
 
-// requeueAndBackOff puts a batch back into the queue without counting a failed attempt, and pauses its group, or else its lane. It reports
-// whether the subscriber has been failing long enough to warn an operator.
-func (q *queue) requeueAndBackOff(batch []*queuedDelivery, reason error, onlyLane bool) (shouldWarn bool) {
+// requeueAndBackOff puts a batch back into the queue without counting a failed attempt, and pauses its group, or else its subqueue. It
+// reports whether the subscriber has been failing long enough to warn an operator.
+func (q *queue) requeueAndBackOff(batch []*queuedDelivery, reason error, onlySubqueue bool) (shouldWarn bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
-	l := batch[0].lane
-	b := &l.group.backoff
-	if onlyLane {
+	sq := batch[0].subqueue
+	b := &sq.group.backoff
+	if onlySubqueue {
 		b.end(now) // the subscriber has responded
-		b = &l.backoff
-		l.isResting = true
+		b = &sq.backoff
+		sq.awaitsProbe = true
 	}
 	b.recordResult(now, reason)
-	l.refile()
+	sq.refile()
 	for _, d := range batch {
 		d.postponedAt = now
 		q.keys.requeue(d, b.until)
@@ -193,19 +193,20 @@ func (q *queue) pauseFor(g *sendGroup, pause time.Duration, reason error) {
 	}
 }
 
-// recordAcceptedDelivery ends the backoff of a lane and of its group, because the subscriber has accepted a delivery. It returns false if
-// others back off, or if the subscriber has requested a pause. If resetDelay is true, the next backoff starts with the shortest pause.
-func (q *queue) recordAcceptedDelivery(l *lane, resetDelay bool) (ended bool) {
+// recordAcceptedDelivery ends the backoff of a subqueue and of its group, because the subscriber has accepted a delivery. It returns
+// false if others back off, or if the subscriber has requested a pause. If resetDelay is true, the next backoff starts with the shortest
+// pause.
+func (q *queue) recordAcceptedDelivery(sq *subqueue, resetDelay bool) (ended bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	g := l.group
+	g := sq.group
 	g.acceptedAt = time.Now()
-	l.acceptedAt = g.acceptedAt
+	sq.acceptedAt = g.acceptedAt
 	if resetDelay {
 		g.backoff.count = 0
 	}
 	g.backoff.end(g.acceptedAt)
-	l.endBackoff(g.acceptedAt)
+	sq.endBackoff(g.acceptedAt)
 	return !q.anyGroupBacksOff()
 }
 
@@ -229,7 +230,7 @@ func (q *queue) endBackoffIfEmpty(now time.Time) bool {
 }
 
 // subscriberSeemsDown reports whether the subscriber seems to be unavailable, after it has postponed a whole batch. If so, the whole
-// group or lane should back off. Otherwise only these deliveries fail, and each should back off alone.
+// group or subqueue should back off. Otherwise only these deliveries fail, and each should back off alone.
 //
 // A delivery is suspected if the subscriber postpones it twice, and accepts other deliveries in between. For a batch of one delivery,
 // one such observation is enough. A larger batch needs a second observation, because it may just have met a disk with space for only a
@@ -241,7 +242,7 @@ func (q *queue) subscriberSeemsDown(sent []*queuedDelivery) bool {
 	a := q.keys.availabilityOf(sent[0])
 	hasOtherKeys := len(q.keys.byKey) > 1
 	if q.keys.backsOffByTenant {
-		hasOtherKeys = sent[0].lane.size > len(q.keys.byKey[sent[0].Key])
+		hasOtherKeys = sent[0].subqueue.size > len(q.keys.byKey[sent[0].Key])
 	}
 	hasLongAcceptedNothing := hasOtherKeys && time.Since(a.acceptedAt) >= suspectSubscriberAfter
 	isUnsuspected := func(d *queuedDelivery) bool {
@@ -249,7 +250,7 @@ func (q *queue) subscriberSeemsDown(sent []*queuedDelivery) bool {
 		return d.postponements == 0 && !isSuspectedNow
 	}
 	blamed := a.backoff.isActive() || hasLongAcceptedNothing || slices.ContainsFunc(sent, isUnsuspected)
-	isProbe := sent[0].probesGroup || sent[0].probesLane
+	isProbe := sent[0].probesGroup || sent[0].probesSubqueue
 	if blamed && !isProbe { // a failed probe shows nothing new about its deliveries
 		for _, d := range sent {
 			if q.keys.acceptedOthersSincePostponing(d) {

@@ -188,16 +188,16 @@ func (r *resultRecorder) savePostponeReason(d *queuedDelivery, failure error, wa
 	}
 }
 
-// savePause writes to a log on PostgreSQL why the group or the lane of a delivery backs off, so that the module's other nodes can tell an
-// operator. It skips a delivery that has failed before or has a due time, because the reason would replace that record.
-func (r *resultRecorder) savePause(d *queuedDelivery, failure error, onlyLane bool) {
+// savePause writes to a log on PostgreSQL why the group or the subqueue of a delivery backs off, so that the module's other nodes can
+// tell an operator. It skips a delivery that has failed before or has a due time, because the reason would replace that record.
+func (r *resultRecorder) savePause(d *queuedDelivery, failure error, onlySubqueue bool) {
 	if !r.cfg.Ports.Shared {
 		return
 	}
 	reason := model.FirstLine(failure.Error(), MaxPauseReasonLength)
 	r.queue.mu.Lock()
-	if g := d.lane.group; !g.isAside {
-		reason = pauseScope{g.topic, d.lane.tenant, onlyLane}.reason(reason)
+	if g := d.subqueue.group; !g.isAside {
+		reason = pauseScope{g.topic, d.subqueue.tenant, onlySubqueue}.reason(reason)
 	}
 	isWorthSaving := d.hasOnlyAReason()
 	r.queue.mu.Unlock()

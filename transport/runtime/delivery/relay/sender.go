@@ -106,9 +106,9 @@ func (a publishAttempt) waitsAside() bool {
 // the result by sending the event again.
 func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 	instance, retryNowCalls := batch[0].instance, s.queue.retryNowCalls.Load()
-	lanes := make([]*lane, len(batch)) // a job may leave its lane to wait aside
+	subqueues := make([]*subqueue, len(batch)) // a job may leave its subqueue to wait aside
 	for i, d := range batch {
-		lanes[i] = d.lane
+		subqueues[i] = d.subqueue
 	}
 	running, queued := s.send(ctx, batch, publishAttempt{instance: instance})
 	s.queue.endProbe(batch)
@@ -131,7 +131,7 @@ func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 		running, queued = s.send(ctx, running, publishAttempt{instance: instance})
 	}
 	s.dest.releaseInstance(instance)
-	s.queue.endSending(lanes)
+	s.queue.endSending(subqueues)
 }
 
 // waitForNextJobPoll waits until it is time to poll again for the results of events that the subscriber is still handling. It returns the
@@ -216,7 +216,7 @@ func (s *sender) countFailingTogether(sent []*queuedDelivery) int {
 	if !s.queue.keys.backsOffByTenant {
 		return len(sent)
 	}
-	if i := slices.IndexFunc(sent, func(d *queuedDelivery) bool { return d.lane != sent[0].lane }); i >= 0 {
+	if i := slices.IndexFunc(sent, func(d *queuedDelivery) bool { return d.subqueue != sent[0].subqueue }); i >= 0 {
 		return i
 	}
 	return len(sent)
@@ -226,7 +226,7 @@ func (s *sender) countFailingTogether(sent []*queuedDelivery) int {
 func (s *sender) recordResponses(ctx context.Context, a publishAttempt) (running []*queuedDelivery, queued bool) {
 	switch {
 	case !a.allPostponed():
-		if s.queue.recordAcceptedDelivery(a.sent[0].lane, s.dest.successResetsBackoff()) {
+		if s.queue.recordAcceptedDelivery(a.sent[0].subqueue, s.dest.successResetsBackoff()) {
 			s.subscriberDown.RecordRecovery(ctx)
 		}
 	case s.queue.subscriberSeemsDown(a.sent):
@@ -371,14 +371,14 @@ func (s *sender) loadEvents(ctx context.Context, batch []*queuedDelivery) ([]*mo
 	return events, err
 }
 
-// backOff puts a batch back into the queue without counting a failed attempt, and pauses its group, or only its lane. outcome, such as
+// backOff puts a batch back into the queue without counting a failed attempt, and pauses its group, or only its subqueue. outcome, such as
 // "unreachable", is the label under which the metrics count the batch.
-func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome string, reason error, onlyLane bool) {
+func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome string, reason error, onlySubqueue bool) {
 	s.recorder.metrics.countOutcome(outcome, len(batch))
-	s.recorder.savePause(batch[0], reason, onlyLane)
-	if s.queue.requeueAndBackOff(batch, reason, onlyLane) && s.subscriberDown.RecordFailure(reason) {
+	s.recorder.savePause(batch[0], reason, onlySubqueue)
+	if s.queue.requeueAndBackOff(batch, reason, onlySubqueue) && s.subscriberDown.RecordFailure(reason) {
 		attrs := []any{"subscriber", s.subscriber, "err", reason}
-		if onlyLane {
+		if onlySubqueue {
 			attrs = tenancy.LogAttrs(batch[0].Key, attrs...)
 		}
 		if !s.cfg.reaches(s.subscriber) {
@@ -403,7 +403,7 @@ func (s *sender) honorRequestedPause(ctx context.Context, a publishAttempt) {
 		return
 	}
 	s.recorder.savePause(refused, reason, false)
-	s.queue.pauseFor(a.sent[0].lane.group, pause, reason)
+	s.queue.pauseFor(a.sent[0].subqueue.group, pause, reason)
 	if pause > maxPause && s.subscriberDown.RecordFailure(reason) {
 		s.cfg.Log.WarnContext(ctx, "a subscriber has requested a pause, so its events wait", "subscriber", s.subscriber, "pause", pause, "err", reason,
 			"hint", "to end the pause: holon events retry --subscriber "+s.subscriber)

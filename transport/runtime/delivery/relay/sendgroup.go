@@ -16,20 +16,20 @@ const tenantProbeInterval = 50 * time.Millisecond
 // may depend on another provider. Any other subscriber has one group. The runs of a flow share a topic, but not their providers, so those
 // that have met an outage wait aside in a group for each service. queue.mu guards the fields.
 //
-// Each tenant has a lane in the group, and the lanes take turns. If the subscriber cannot be reached, the whole group backs off. If it
-// postpones a tenant's deliveries, only that lane does.
+// Each tenant has a subqueue in the group, and the subqueues take turns. If the subscriber cannot be reached, the whole group backs off.
+// If it postpones a tenant's deliveries, only that subqueue does.
 type sendGroup struct {
 	availability
 	// topic is empty unless the group is that of one topic. isAside is true if it is that of one service.
 	topic   string
 	isAside bool
-	// lanes has the tenants with deliveries in memory, and failing those of them that back off.
-	lanes, failing map[string]*lane
-	// withFirstAttempts and withRetries have the lanes with such deliveries due, except for those in resting, which wait for their next
-	// probe. No lane leaves resting before nextProbeAt.
-	withFirstAttempts, withRetries, resting laneHeap
-	nextProbeAt                             time.Time
-	// lastTurn is the highest lane.turn.
+	// subqueues has the tenants with deliveries in memory, and failing those of them that back off.
+	subqueues, failing map[string]*subqueue
+	// withFirstAttempts and withRetries have the subqueues with such deliveries due, except for those in awaitingProbe, which wait for their
+	// next probe. No subqueue leaves awaitingProbe before nextProbeAt.
+	withFirstAttempts, withRetries, awaitingProbe subqueueHeap
+	nextProbeAt                                   time.Time
+	// lastTurn is the highest subqueue.turn.
 	lastTurn int64
 	// size counts the group's deliveries in memory, due or not, and inFlight those that are being sent.
 	size, inFlight int
@@ -37,20 +37,20 @@ type sendGroup struct {
 
 func newSendGroup(topic string) *sendGroup {
 	return &sendGroup{
-		topic: topic, lanes: make(map[string]*lane), failing: make(map[string]*lane),
-		withFirstAttempts: laneHeap{slot: 0, less: (*lane).goesBefore},
-		withRetries:       laneHeap{slot: 1, less: (*lane).goesBefore},
-		resting:           laneHeap{slot: 2, less: (*lane).probesBefore},
+		topic: topic, subqueues: make(map[string]*subqueue), failing: make(map[string]*subqueue),
+		withFirstAttempts: subqueueHeap{slot: 0, less: (*subqueue).goesBefore},
+		withRetries:       subqueueHeap{slot: 1, less: (*subqueue).goesBefore},
+		awaitingProbe:     subqueueHeap{slot: 2, less: (*subqueue).probesBefore},
 	}
 }
 
-// laneOf returns the lane of a tenant, to which the caller then adds a delivery.
-func (g *sendGroup) laneOf(tenant string) *lane {
-	if g.lanes[tenant] == nil {
+// subqueueOf returns the subqueue of a tenant, to which the caller then adds a delivery.
+func (g *sendGroup) subqueueOf(tenant string) *subqueue {
+	if g.subqueues[tenant] == nil {
 		g.lastTurn++
-		g.lanes[tenant] = &lane{group: g, tenant: tenant, turn: g.lastTurn}
+		g.subqueues[tenant] = &subqueue{group: g, tenant: tenant, turn: g.lastTurn}
 	}
-	return g.lanes[tenant]
+	return g.subqueues[tenant]
 }
 
 // sendLimits says how many deliveries may be put in flight.
@@ -72,9 +72,11 @@ func (l sendLimits) without(firstAttempts, retries int) sendLimits {
 	return l
 }
 
-// placesFor returns how many of the places a lane may take.
-func (l sendLimits) placesFor(asking *lane) int {
-	hasInFlight := func(g *sendGroup) bool { return g.lanes[asking.tenant] != nil && g.lanes[asking.tenant].inFlight > 0 }
+// placesFor returns how many of the places a subqueue may take.
+func (l sendLimits) placesFor(asking *subqueue) int {
+	hasInFlight := func(g *sendGroup) bool {
+		return g.subqueues[asking.tenant] != nil && g.subqueues[asking.tenant].inFlight > 0
+	}
 	if asking.inFlight > 0 || slices.ContainsFunc(l.sharingGroups, hasInFlight) {
 		return max(l.places-l.reserved, 0)
 	}
@@ -90,82 +92,82 @@ func (g *sendGroup) takeDueOrProbe(lim sendLimits) (batch, retries []*queuedDeli
 	return batch, retries
 }
 
-// takeInTurns gives each lane at most one turn, and an equal share of the batch.
+// takeInTurns gives each subqueue at most one turn, and an equal share of the batch.
 func (g *sendGroup) takeInTurns(lim sendLimits) (batch, retries []*queuedDelivery) {
-	var served []*lane
-	for l := g.nextLane(lim); l != nil; l = g.nextLane(lim) {
+	var served []*subqueue
+	for sq := g.nextSubqueue(lim); sq != nil; sq = g.nextSubqueue(lim) {
 		share := lim
 		share.firstAttempts = divideRoundingUp(lim.firstAttempts, max(g.withFirstAttempts.Len(), 1))
 		share.retries = divideRoundingUp(lim.retries, max(g.withRetries.Len(), 1))
-		g.withFirstAttempts.set(l, false)
-		g.withRetries.set(l, false)
-		first, again := l.takeDueOrProbe(share)
+		g.withFirstAttempts.set(sq, false)
+		g.withRetries.set(sq, false)
+		first, again := sq.takeDueOrProbe(share)
 		lim = lim.without(len(first), len(again))
 		batch = append(batch, first...)
 		retries = append(retries, again...)
-		served = append(served, l)
+		served = append(served, sq)
 	}
-	for _, l := range served {
-		l.endTurn()
+	for _, sq := range served {
+		sq.endTurn()
 	}
 	return batch, retries
 }
 
-// nextLane returns the lane whose turn it is, or nil if the limits allow none to send.
-func (g *sendGroup) nextLane(lim sendLimits) (next *lane) {
+// nextSubqueue returns the subqueue whose turn it is, or nil if the limits allow none to send.
+func (g *sendGroup) nextSubqueue(lim sendLimits) (next *subqueue) {
 	if lim.places <= 0 {
 		return nil
 	}
 	if lim.retries > 0 {
 		next = g.withRetries.first()
 	}
-	if l := g.withFirstAttempts.first(); lim.firstAttempts > 0 && l != nil && (next == nil || l.goesBefore(next)) {
-		next = l
+	if sq := g.withFirstAttempts.first(); lim.firstAttempts > 0 && sq != nil && (next == nil || sq.goesBefore(next)) {
+		next = sq
 	}
-	if next != nil && next.inFlight > 0 && lim.places <= lim.reserved { // all later lanes have more in flight
+	if next != nil && next.inFlight > 0 && lim.places <= lim.reserved { // all later subqueues have more in flight
 		return nil
 	}
 	return next
 }
 
-// wakeRestingLane lets the next lane probe if its time has come. It returns the time until another lane may follow.
-func (g *sendGroup) wakeRestingLane(now time.Time) (wait time.Duration) {
-	for l := g.resting.first(); l != nil; l = g.resting.first() {
-		if wait = max(l.backoff.remainingPause(now), g.nextProbeAt.Sub(now)); wait > 0 {
+// allowNextProbe lets the next subqueue probe if its time has come. It returns the time until another subqueue may follow.
+func (g *sendGroup) allowNextProbe(now time.Time) (wait time.Duration) {
+	for sq := g.awaitingProbe.first(); sq != nil; sq = g.awaitingProbe.first() {
+		if wait = max(sq.backoff.remainingPause(now), g.nextProbeAt.Sub(now)); wait > 0 {
 			return wait
 		}
 		g.nextProbeAt = now.Add(tenantProbeInterval)
-		l.isResting = false
-		l.refile()
+		sq.awaitsProbe = false
+		sq.refile()
 	}
 	return RecheckInterval
 }
 
-// skipPauses lets the group and each of its lanes send their next probes at once.
+// skipPauses lets the group and each of its subqueues send their next probes at once.
 func (g *sendGroup) skipPauses() {
 	g.backoff.skipPause()
-	for _, l := range g.failing {
-		l.isResting = false
-		l.refile()
-		l.backoff.skipPause()
+	for _, sq := range g.failing {
+		sq.awaitsProbe = false
+		sq.refile()
+		sq.backoff.skipPause()
 	}
 }
 
-// hasDue reports whether a lane that does not rest has deliveries that are ready to send.
+// hasDue reports whether a subqueue that awaits no probe has deliveries that are ready to send.
 func (g *sendGroup) hasDue() bool { return g.withFirstAttempts.Len()+g.withRetries.Len() > 0 }
 
-// due returns the deliveries that are ready to send, including those of resting lanes.
+// due returns the deliveries that are ready to send, including those of subqueues that await a probe.
 func (g *sendGroup) due() (all []*queuedDelivery) {
-	for _, l := range g.lanes {
-		all = append(all, slices.Concat(l.firstAttempts.regular, l.firstAttempts.postponed, l.retries.regular, l.retries.postponed)...)
+	for _, sq := range g.subqueues {
+		all = append(all, slices.Concat(sq.firstAttempts.regular, sq.firstAttempts.postponed, sq.retries.regular, sq.retries.postponed)...)
 	}
 	return all
 }
 
 // removeDue removes the due deliveries for which gone returns true.
 func (g *sendGroup) removeDue(gone func(*queuedDelivery) bool) {
-	for _, l := range g.lanes {
-		l.removeDue(gone)
+	for _, sq := range g.subqueues {
+		sq.removeDue(gone)
 	}
 }
 
@@ -176,11 +178,11 @@ func (g *sendGroup) fillRelayState(s *RelayState) {
 		g.backoff.fillRelayState(s)
 		s.Reason = withTopic(g.topic, s.Reason)
 	case len(g.failing) > 0:
-		l := slices.MinFunc(slices.Collect(maps.Values(g.failing)), func(a, b *lane) int {
+		sq := slices.MinFunc(slices.Collect(maps.Values(g.failing)), func(a, b *subqueue) int {
 			return cmp.Or(a.backoff.since.Compare(b.backoff.since), cmp.Compare(a.tenant, b.tenant))
 		})
-		l.backoff.fillRelayState(s)
-		who := describeTenant(l.tenant)
+		sq.backoff.fillRelayState(s)
+		who := describeTenant(sq.tenant)
 		if len(g.failing) > 1 {
 			who += fmt.Sprintf(" and %d more", len(g.failing)-1)
 		}

@@ -35,8 +35,8 @@ func tenantOfKey(key string) string {
 // sizeOf counts a tenant's deliveries in memory.
 func (q *keyQueues) sizeOf(tenant string) (size int) {
 	for _, g := range q.groups {
-		if l := g.lanes[tenant]; l != nil {
-			size += l.size
+		if sq := g.subqueues[tenant]; sq != nil {
+			size += sq.size
 		}
 	}
 	return size
@@ -50,7 +50,7 @@ func (q *keyQueues) roomFor(tenant string) int {
 	}
 	tenants := 0
 	for _, g := range q.groups {
-		tenants = max(tenants, len(g.lanes))
+		tenants = max(tenants, len(g.subqueues))
 	}
 	share := divideRoundingUp(free, min(2*(tenants+1), maxShares))
 	return max(free-q.limit/2, share-q.sizeOf(tenant), 0)
@@ -73,8 +73,8 @@ func (q *keyQueues) needsRefillOf(tenant string) bool {
 // hasWorkOf reports whether a tenant has a delivery that is due or in flight.
 func (q *keyQueues) hasWorkOf(tenant string) bool {
 	return slices.ContainsFunc(q.groups, func(g *sendGroup) bool {
-		l := g.lanes[tenant]
-		return l != nil && l.inFlight+l.firstAttempts.len()+l.retries.len() > 0
+		sq := g.subqueues[tenant]
+		return sq != nil && sq.inFlight+sq.firstAttempts.len()+sq.retries.len() > 0
 	})
 }
 

@@ -26,5 +26,5 @@ func TestQueueHasRoomBesideHundredsOfBacklogs(t *testing.T) {
 	require.Equal(t, maxQueued/2, q.sizeOf("0"))
 	require.Greater(t, q.sizeOf("1"), 4000, "the waiting deliveries of one key must not soon stop a tenant's other keys")
 	q.removeAllNotInFlight()
-	require.Empty(t, q.defaultGroup.lanes)
+	require.Empty(t, q.defaultGroup.subqueues)
 }
