@@ -23,11 +23,11 @@ const (
 	maxTimerSleep = time.Minute
 	// timerRetryDelay is the pause after timers could not fire.
 	timerRetryDelay = time.Second
-	// During a burst of timers, the runner looks behind it for those of other tenants. It does so after lookBehindPause, or after
-	// lookBehindPauseFactor times as long as the last look took. One look passes the bursts of up to maxLookBehindBatches tenants.
-	lookBehindPause       = 250 * time.Millisecond
-	lookBehindPauseFactor = 4
-	maxLookBehindBatches  = 8
+	// During a burst of timers, the runner scans past it for those of other tenants. It does so after scanPause, or after scanPauseFactor
+	// times as long as the last scan took. One scan passes the bursts of up to maxScanBatches tenants.
+	scanPause       = 250 * time.Millisecond
+	scanPauseFactor = 4
+	maxScanBatches  = 8
 )
 
 // timerRunner fires a module's timers when they are due.
@@ -41,9 +41,9 @@ type timerRunner struct {
 	// a tenant's new events, and its timers then wait.
 	isLeader, isDraining func() bool
 	admit                func(tenancy.Tenant) error
-	// nextLookBehind is the earliest time for fireBehindBurst. It is used only if hasTenants is true.
-	hasTenants     bool
-	nextLookBehind time.Time
+	// nextScan is the earliest time for fireBehindBurst. It is used only if hasTenants is true.
+	hasTenants bool
+	nextScan   time.Time
 	// fire publishes the event of a timer, in the transaction that deletes the timer.
 	fire func(context.Context, model.Timer) error
 	// changed wakes the timer loop when a timer may be due before the loop's next check.
@@ -94,7 +94,7 @@ func (r *timerRunner) fireDueTimers(ctx context.Context) (wait time.Duration, er
 			return min(max(next.Sub(now), 0), maxTimerSleep), nil
 		}
 		err = r.fireAdmitted(ctx, due, &refused)
-		if r.hasTenants && len(due) == timerBatchSize && !time.Now().Before(r.nextLookBehind) {
+		if r.hasTenants && len(due) == timerBatchSize && !time.Now().Before(r.nextScan) {
 			err = cmp.Or(err, r.fireBehindBurst(ctx, due, &refused))
 		}
 		if err != nil {
@@ -143,10 +143,10 @@ func (r *timerRunner) fireAdmitted(ctx context.Context, due []model.Timer, refus
 func (r *timerRunner) fireBehindBurst(ctx context.Context, batch []model.Timer, refused *refusedTenants) (failure error) {
 	began := time.Now()
 	defer func() {
-		r.nextLookBehind = time.Now().Add(max(lookBehindPause, lookBehindPauseFactor*time.Since(began)))
+		r.nextScan = time.Now().Add(max(scanPause, scanPauseFactor*time.Since(began)))
 	}()
 	served := slices.Clone(refused.ids)
-	for i := 0; i < maxLookBehindBatches && len(batch) == timerBatchSize; i++ {
+	for i := 0; i < maxScanBatches && len(batch) == timerBatchSize; i++ {
 		for _, tenant := range tenantsOfTimers(batch) {
 			served = append(served, tenant.ID)
 		}

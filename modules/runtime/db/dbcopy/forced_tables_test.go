@@ -32,13 +32,15 @@ func TestCopyRowsOfAllTenants(t *testing.T) {
 	const force = `ALTER TABLE invoices FORCE ROW LEVEL SECURITY; ALTER TABLE lines FORCE ROW LEVEL SECURITY;`
 	const fill = `INSERT INTO invoices VALUES ('a', '1001'), ('b', '1001'); INSERT INTO lines SELECT * FROM invoices;`
 	for name, c := range map[string]struct {
-		tenant       tenancy.Name
-		onPostgres   string
-		hiddenTables string
-	}{"declared": {"tenant", create + protect, ""}, "forced": {"", create + protect + force, "invoices, lines"}} {
+		tenant               tenancy.Name
+		onSQLite, onPostgres string
+		hiddenTables         string
+	}{"declared": {"tenant", protect, protect, ""}, "forced": {"", "", protect + force, "invoices, lines"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			migrations := fstest.MapFS{"1_a.sql": storagetest.Migration(create + fill), "postgres/1_a.sql": storagetest.Migration(c.onPostgres)}
+			migrations := fstest.MapFS{
+				"1_a.sql": storagetest.Migration(create + c.onSQLite + fill), "postgres/1_a.sql": storagetest.Migration(create + c.onPostgres),
+			}
 			address := storagetest.OwnerAddress(t, postgrestest.Database(t))
 			server := storagetest.ServerAt(t, address)
 			dir := t.TempDir()

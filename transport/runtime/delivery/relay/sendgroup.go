@@ -73,11 +73,11 @@ func (l sendLimits) without(firstAttempts, retries int) sendLimits {
 }
 
 // placesFor returns how many of the places a subqueue may take.
-func (l sendLimits) placesFor(asking *subqueue) int {
+func (l sendLimits) placesFor(sq *subqueue) int {
 	hasInFlight := func(g *sendGroup) bool {
-		return g.subqueues[asking.tenant] != nil && g.subqueues[asking.tenant].inFlight > 0
+		return g.subqueues[sq.tenant] != nil && g.subqueues[sq.tenant].inFlight > 0
 	}
-	if asking.inFlight > 0 || slices.ContainsFunc(l.sharingGroups, hasInFlight) {
+	if sq.inFlight > 0 || slices.ContainsFunc(l.sharingGroups, hasInFlight) {
 		return max(l.places-l.reserved, 0)
 	}
 	return max(l.places-l.reserved, 1)
