@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pressly/goose/v3"
+
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlrows"
 	"holon/modules/runtime/db/sqlscan"
@@ -83,7 +85,7 @@ func (p tenantProtection) tableGaps(ctx context.Context, db sqlrows.Querier) (ga
 	if err != nil {
 		return nil, err
 	}
-	isOlder, err := p.migrations.IsOlderThanData(ctx, db, sqlconn.QuoteName(p.schemas[0])+".")
+	isOlder, err := p.isOlderThanData(ctx, db)
 	if err != nil {
 		return nil, err
 	}
@@ -101,6 +103,15 @@ func (p tenantProtection) tableGaps(ctx context.Context, db sqlrows.Querier) (ga
 	}
 	keys, err := p.readForeignKeys(ctx, db, byID)
 	return append(gaps, tenanttables.KeyGaps(keys)...), err
+}
+
+// isOlderThanData is false for the trial of a new module, whose copy has no table of versions.
+func (p tenantProtection) isOlderThanData(ctx context.Context, db sqlrows.Querier) (bool, error) {
+	prefix := sqlconn.QuoteName(p.schemas[0]) + "."
+	if exists, err := tableExists(ctx, db, prefix+goose.DefaultTablename); err != nil || !exists {
+		return false, err
+	}
+	return p.migrations.IsOlderThanData(ctx, db, prefix)
 }
 
 // selectForeignKeys yields the two tables of each key in the schemas $1, and their columns, which are separated by line breaks. The last

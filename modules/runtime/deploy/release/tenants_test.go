@@ -215,3 +215,12 @@ func TestCheckNamesSharedEventsWithoutTenant(t *testing.T) {
 		require.Empty(t, s.check("2", shared, mail.With(modules.TenantOfPublisher(sent))))
 	})
 }
+
+func TestCheckNamesTheTablesOfANewModule(t *testing.T) {
+	files := fstest.MapFS{"1_plans.sql": {Data: []byte("-- +goose Up\nCREATE TABLE plans (name text);\n")}}
+	bill := modules.New(contract.Contract{Module: "bill", Major: 1}, modules.Database(files), modules.Tenant(tenant))
+	onEachEngine(t, func(t *testing.T, s *site) {
+		require.Equal(t, "refused bill:policies", s.check("1", bill))
+		require.Empty(t, s.check("1", bill.With(modules.SharedTables("plans"))))
+	})
+}
