@@ -65,7 +65,7 @@ var grammar = map[string][]string{
 		`INSERT INTO tokens AS t (tenant, number, cents) VALUES (<tenant>, <n>, <n>)
 			ON CONFLICT (number) DO UPDATE SET tenant = excluded.tenant, cents = <n> WHERE t.cents <> <n> RETURNING tenant, cents`,
 		`INSERT INTO tokens (tenant, number, cents) VALUES (<tenant>, <n>, <n>) ON CONFLICT (number) DO UPDATE SET cents = <n> RETURNING cents`,
-		`INSERT INTO lines (tenant, number, cents) SELECT tenant, number, <n> FROM invoices WHERE <condition> RETURNING number`,
+		`INSERT INTO lines (tenant, number, cents) SELECT tenant, number, <n> FROM invoices WHERE <condition> ORDER BY 1, 2 RETURNING number`,
 		`INSERT INTO <shared> (number, cents) VALUES (<n>, (SELECT count(*) FROM <source> x)) ON CONFLICT DO NOTHING RETURNING cents`,
 		`INSERT INTO plans VALUES (<n>, <n>) ON CONFLICT DO NOTHING`,
 		`UPDATE <table> SET cents = <n> WHERE <simple> RETURNING number, cents`,
