@@ -76,7 +76,7 @@ func TestCallsOfTheSample(t *testing.T) {
 	card, err := client.Issue(ctx, money.Amount{Cents: 5})
 	require.NoError(t, err)
 	require.EqualValues(t, 5, card.Worth.Cents)
-	require.Zero(t, testing.AllocsPerRun(100, func() { card, err = client.Issue(ctx, money.Amount{Cents: 5}) }))
+	require.InDelta(t, 1, testing.AllocsPerRun(100, func() { card, err = client.Issue(ctx, money.Amount{Cents: 5}) }), 0)
 	_, err = client.(giftcard.Audit).Void(ctx, card)
 	require.Equal(t, status.PermissionDenied, status.CodeOf(err))
 

@@ -86,15 +86,16 @@ func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx contex
 //  4. The module runs on this node or on another.
 //
 // invoke then runs the handler on the caller's goroutine, without encoding anything, and recovers a panic. Afterwards it records the
-// duration. It reduces an error to its code, reason, message and details, because nothing else would be sent to another node either.
+// duration. It hides undeclared context values, and reduces an error to its code, reason, message and details, because nothing else would
+// be sent to another node either.
 //
 // The checks allocate nothing, and cost less than the call's two clock reads. To keep it so, Bind looks up the metrics in advance, and
 // a call starts a span only if its parent span is recorded. A series of the metrics is exported only after its first call. The cost is
 // that rate() misses the calls before the series' first scrape, and that a query which needs a zero must add "or vector(0)".
 //
 // With [Params.Strict] (the flag --strict), a local call behaves like a remote call: the request and the reply are encoded and limited in
-// size, undeclared context values are hidden (context.go), and strict.go has the rules for waiting and for principals. A developer thus
-// finds in one process what would break between two nodes.
+// size, and strict.go has the rules for waiting and for principals. A developer thus finds in one process what would break between two
+// nodes.
 type boundCall[Req, Resp any] struct {
 	Link
 
@@ -134,7 +135,7 @@ func newBoundCall[Req, Resp any](l Link, m contract.Method[Req, Resp]) (*boundCa
 }
 
 // invoke makes a call. It runs the handler on the caller's goroutine if the module serves on this node, and otherwise continues in
-// invokeRemote. This is the hot path: an ordinary local call must not allocate.
+// invokeRemote. This is the hot path: an ordinary local call allocates only its handler's context.
 func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, err error) {
 	inTx, caused, journal := callctx.CallState(ctx)
 	if err := ctx.Err(); err != nil {
@@ -193,12 +194,12 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 		}
 		c.recordFinishedCall(&rec, placeLocal, started, took, err)
 	}()
-	handlerCtx := ctx
 	if c.d.strict {
-		if handlerCtx, err = isolateContext(ctx); err != nil {
+		if _, err := encodeBaggage(ctx); err != nil {
 			return resp, err
 		}
 	}
+	var handlerCtx context.Context = isolatedContext{ctx}
 	if rec.measured {
 		handlerCtx, rec.recorder = calltree.StartRecording(handlerCtx, c.d.epoch.Add(started), rec.origin.Brief)
 	}

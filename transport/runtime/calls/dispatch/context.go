@@ -2,33 +2,50 @@ package dispatch
 
 import (
 	"context"
+	"slices"
 
 	"go.opentelemetry.io/otel/baggage"
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/transport/contract"
 	"holon/transport/runtime/calls/callctx"
-	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/status"
 )
 
-// isolatedContext keeps the deadline and cancellation of its parent, and hides its values.
+// isolatedContext is the context of a local handler. It has only what a call takes to another node: the deadline, cancellation, principal,
+// declared values, baggage, trace and the scope of idempotency keys.
 type isolatedContext struct{ context.Context }
 
-func (isolatedContext) Value(any) any { return nil }
+func (c isolatedContext) Value(key any) any {
+	if slices.Contains(passingKeys, key) {
+		return c.Context.Value(key)
+	}
+	return nil
+}
 
-// isolateContext returns a context that has only what a call takes to another node: the deadline, cancellation, principal, declared
-// values, baggage, trace and the scope of idempotency keys.
-func isolateContext(ctx context.Context) (context.Context, error) {
-	encodedBaggage, err := encodeBaggage(ctx)
-	out := contract.WithPrincipal(withBaggage(isolatedContext{ctx}, encodedBaggage), contract.PrincipalOf(ctx))
-	if scope := keyscope.Of(ctx); scope != nil {
-		out = callctx.WithKeyScope(out, scope)
-	}
-	if span := trace.SpanFromContext(ctx); span.SpanContext().HasTraceID() {
-		out = trace.ContextWithSpan(out, span)
-	}
-	return callctx.WithEncodedValues(out, callctx.EncodedValuesOf(ctx)), err
+// passingKeys are the keys of the values that a handler sees. Package context finds the parent's cancellation by a key too, and would
+// otherwise need a goroutine for each derived context.
+var passingKeys = []any{
+	keyOf(callctx.JournalOf), keyOf(trace.SpanFromContext), keyOf(context.Cause), keyOf(baggage.FromContext),
+}
+
+// keyOf returns the unexported key for which read searches a context.
+func keyOf[T any](read func(context.Context) T) any {
+	recorder := &keyRecorder{Context: context.Background()}
+	read(recorder)
+	return recorder.key
+}
+
+// keyRecorder is an ended context without values, which notes the key that it was searched for.
+type keyRecorder struct {
+	context.Context
+	key any
+}
+
+func (*keyRecorder) Err() error { return context.Canceled }
+
+func (r *keyRecorder) Value(key any) any {
+	r.key = key
+	return nil
 }
 
 // encodeBaggage returns the OpenTelemetry baggage of ctx in the W3C format. It fails if that format would lose a member.

@@ -69,26 +69,32 @@ func TestHandlerSeesThePrincipal(t *testing.T) {
 
 type foreignKey struct{}
 
-// TestForeignValuesDoNotCross checks that other context values reach a local handler, but not a strict or remote one.
-func TestForeignValuesDoNotCross(t *testing.T) {
+func TestUndeclaredValuesDoNotCross(t *testing.T) {
 	t.Parallel()
-	for name, strict := range map[string]bool{"in-process": false, "strict": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			var got any
-			call := newNode(t, strict).serveGreet(t, func(ctx context.Context, _ greetRequest) (greetReply, error) {
-				got = ctx.Value(foreignKey{})
-				return greetReply{}, nil
-			})
-			_, err := call(context.WithValue(t.Context(), foreignKey{}, "mine"), greetRequest{})
-			require.NoError(t, err)
-			if strict {
-				require.Nil(t, got)
-			} else {
-				require.Equal(t, "mine", got)
-			}
+	eachMode(t, func(t *testing.T, n *node) {
+		var got any
+		call := n.serveGreet(t, func(ctx context.Context, _ greetRequest) (greetReply, error) {
+			got = ctx.Value(foreignKey{})
+			return greetReply{}, nil
 		})
-	}
+		_, err := call(context.WithValue(t.Context(), foreignKey{}, "mine"), greetRequest{})
+		require.NoError(t, err)
+		require.Nil(t, got)
+	})
+}
+
+// A derived context that had to watch its parent on a goroutine would end a little later.
+func TestDerivedContextEndsWithItsCaller(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	call := newNode(t, false).serveGreet(t, func(ctx context.Context, _ greetRequest) (greetReply, error) {
+		derived, stop := context.WithCancel(ctx)
+		defer stop()
+		cancel()
+		return greetReply{}, derived.Err()
+	})
+	_, err := call(ctx, greetRequest{})
+	require.ErrorIs(t, err, context.Canceled)
 }
 
 func TestEventHandlerLearnsWhichMethodFailed(t *testing.T) {
