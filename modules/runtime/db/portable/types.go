@@ -46,6 +46,14 @@ func (t ColumnType) String() string {
 	return fmt.Sprintf("%s(%d,%d)", t.Name, t.Size, t.Scale)
 }
 
+// Digits returns how many digits before and after the point a column keeps on SQLite. Both are -1 unless it rounds its values.
+func (t ColumnType) Digits() (before, after int) {
+	if t.Name != decimalType || t.Scale < 0 {
+		return -1, -1
+	}
+	return t.Size - t.Scale, t.Scale
+}
+
 // family returns the family of the type, or of the type that it emulates.
 func (t ColumnType) family() typeFamily {
 	if t.EmulatesPostgresType() {

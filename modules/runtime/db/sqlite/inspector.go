@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"holon/modules/runtime/db/portable"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqlrows"
 	"holon/modules/runtime/deploy/migrate"
@@ -77,7 +78,7 @@ func (i inspector) Digest(ctx context.Context, table string) (string, error) {
 
 // selectColumns describes the columns of the table $1 in the schema $2, whose quoted name is %s. A primary key without an index is the
 // rowid, which SQLite fills in. Any other needs a value, even if SQLite would store NULL there.
-const selectColumns = `SELECT lower(c.name), iif(c.type = '', '', instr(upper(c.type), 'TEXT') OR instr(upper(c.type), 'CHAR')),
+const selectColumns = `SELECT lower(c.name), c.type, iif(c.type = '', '', instr(upper(c.type), 'TEXT') OR instr(upper(c.type), 'CHAR')),
 		("notnull" OR pk) AND NOT has_default AND NOT hidden, has_default, hidden > 0, t.type = 'view',
 		t.type = 'view' AND NOT EXISTS (SELECT 1 FROM %s.sqlite_schema WHERE type = 'trigger' AND tbl_name = $1 COLLATE NOCASE)
 	FROM (SELECT *, dflt_value IS NOT NULL OR pk AND NOT EXISTS (SELECT 1 FROM pragma_index_list($1, $2) WHERE origin = 'pk') AS has_default
@@ -94,9 +95,13 @@ func readColumns(ctx context.Context, db sqlrows.Querier, schema string) (all []
 		return nil, err
 	}
 	query := fmt.Sprintf(selectColumns, sqlconn.QuoteName(schema))
-	fields := []any{&c.Name, &c.Category, &c.Required, &c.HasDefault, &c.IsGenerated, &c.IsInView, &c.IsReadOnly}
+	var declared string
+	fields := []any{&c.Name, &declared, &c.Category, &c.Required, &c.HasDefault, &c.IsGenerated, &c.IsInView, &c.IsReadOnly}
 	for _, c.Table = range tables {
-		err := sqlrows.ForEach(ctx, db, query, []any{c.Table, schema}, fields, func() { all = append(all, c) })
+		err := sqlrows.ForEach(ctx, db, query, []any{c.Table, schema}, fields, func() {
+			c.Size, c.Scale = portable.ParseColumnType(declared).Digits()
+			all = append(all, c)
+		})
 		if err != nil && !strings.Contains(err.Error(), "SQL logic error") {
 			return nil, err
 		}

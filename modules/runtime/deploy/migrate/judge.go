@@ -19,7 +19,7 @@ type Column struct {
 	Required, HasDefault, IsGenerated bool
 	// IsReadOnly is true for a column of a view that passes no write on to a table.
 	IsInView, IsReadOnly bool
-	// The other fields are for PostgreSQL. OwnType names a type of the same schema. Labels has the values of an enum, or the fields of a
+	// SQLite sets only TableID, Number, Size and Scale of the other fields. OwnType names a type of the same schema. Labels has the values of an enum, or the fields of a
 	// composite type, one in each line. HasSequence is true for a generated ID.
 	OwnType, Labels string
 	HasSequence     bool
@@ -28,7 +28,7 @@ type Column struct {
 	// These describe the row-level security of the table.
 	HasRowSecurity, IsForced, HasPolicy bool
 	IsAlwaysIdentity                    bool
-	// TableID and Number identify the column, whatever its name.
+	// TableID and Number tell the table and the column from others that have had their names.
 	TableID, Number int64
 	// WiderTypes lists the types to which PostgreSQL casts Type by itself, without rounding. Size is the type's modifier, or -1. For a
 	// numeric, Size counts the digits before the point, and Scale those after it.
@@ -36,12 +36,14 @@ type Column struct {
 	Size, Scale      int
 }
 
-// Harm says how sure it is that a [Change] does harm, and to whom.
+// Harm says how sure it is that a [Change] does harm, and to whom. Those that need a mark come first.
 type Harm int
 
 const (
 	// Breaks means that the release before cannot use the table as it did.
 	Breaks Harm = iota
+	// Loses means that stored values may be rounded, cut or emptied.
+	Loses
 	// MayBreak means that only the author can tell.
 	MayBreak
 	// Exposes means that row-level security no longer hides the rows that it hid.
@@ -81,7 +83,7 @@ func Compare(before, after Schema, handedOver []string) (changes []Change) {
 		}
 		add(old, Change{Text: describeLoss(old, newTables[old.Table])})
 		if now, isKept := newTables[old.Table][old.Name]; isKept {
-			add(old, Change{Text: describeRisk(old, now), Harm: MayBreak})
+			add(old, Change{Text: describeRisk(old, now), Harm: Loses})
 			add(old, compareRowSecurity(old, now))
 		}
 	}

@@ -64,11 +64,16 @@ func (o *Observer) CompareSchema(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	ran := u.Pending[:u.Tried+1]
+	if !u.Data.migrations.OnPostgres {
+		schema.identifyColumns(ran)
+	}
 	u.Removes = u.Removes || Compare(o.first, schema, nil) != nil || !containsAll(schema.Objects, o.first.Objects)
 	if NewHarm(o.first, o.last, schema, nil) != nil {
 		u.harmful = append(u.harmful, migration)
 	}
-	changes := Compare(o.first, schema, u.Data.migrations.HandedOver)
+	handedOver := u.Data.migrations.HandedOver
+	changes := append(Compare(o.first, schema, handedOver), findEmptiedTables(o.first, schema, ran, handedOver)...)
 	for i, c := range changes {
 		changes[i].Migration = migration
 		if known := slices.IndexFunc(u.Changes, c.isLike); known >= 0 {

@@ -51,10 +51,14 @@ func (o *Outcome) Fail(err error) {
 	}
 }
 
-// UnmarkedChanges describes what the migrations without a mark do to the release before. isCertain is true if one of that breaks it.
-func (o *Outcome) UnmarkedChanges() (text string, isCertain bool) {
+// UnmarkedChanges describes what the migrations without a mark do to the release before and to its data, and returns the worst harm.
+func (o *Outcome) UnmarkedChanges() (text string, worst Harm) {
 	unmarked := slices.DeleteFunc(slices.Clone(o.Changes), func(c Change) bool { return c.Migration.Decided || c.Harm == Exposes })
-	return Describe(unmarked), slices.ContainsFunc(unmarked, func(c Change) bool { return c.Harm == Breaks })
+	worst = MayBreak
+	for _, c := range unmarked {
+		worst = min(worst, c.Harm)
+	}
+	return Describe(unmarked), worst
 }
 
 // Exposures describes how the migrations weaken row-level security, or is empty. mayLiftForce is true if no release that relies on FORCE

@@ -237,9 +237,11 @@ func (t migrationTrial) reportMissingMark() bool {
 	const remedy = `Add the line "-- +holon breaks older releases" to it, ` +
 		`or "-- +holon keeps older releases" if the release before works without that.`
 	unjudged := t.Unjudged()
-	switch changes, isCertain := t.UnmarkedChanges(); {
-	case isCertain && t.needsMarks():
+	switch changes, harm := t.UnmarkedChanges(); {
+	case harm == migrate.Breaks && t.needsMarks():
 		t.report(Refused, changes+", which the release before may need", remedy)
+	case harm == migrate.Loses && t.needsMarks():
+		t.report(Refused, changes+", so stored values may be lost", "If that is meant: "+remedy)
 	case unjudged != nil && t.needsMarks():
 		t.report(Refused, strings.Join(unjudged, " or ")+" may remove what the release before needs, and could not be tried: "+t.Incomplete, remedy)
 	case changes != "":

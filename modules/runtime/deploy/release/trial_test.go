@@ -130,7 +130,10 @@ const (
 var casesOfBothEngines = []migrationCase{
 	{fee: `ALTER TABLE @bills ADD COLUMN #kind bigint NOT NULL DEFAULT 0 ;`},
 	{fee: `DROP INDEX @by_hand ;`},
-	{fee: `ALTER TABLE @receipts RENAME TO #older ; | ` + tillReceipts + ` DROP TABLE @older ;`},
+	{fee: `ALTER TABLE @receipts RENAME TO #older ; | ` + tillReceipts + ` INSERT INTO @receipts SELECT * FROM @older ; DROP TABLE @older ;`},
+	{fee: `DROP TABLE @receipts ; ` + tillReceipts, want: refusedMigration, text: "replaces the table receipts without copying its rows"},
+	{fee: `ALTER TABLE @bills DROP COLUMN #note ; ALTER TABLE @bills ADD #note text ;`, want: refusedMigration, text: "replaces bills.note"},
+	{fee: `ALTER TABLE @bills DROP COLUMN #note ; ALTER TABLE @bills ADD #note text ;`, mark: keeps},
 	{fee: `ALTER TABLE @bills DROP COLUMN #note ; | DROP INDEX @by_hand ;`, mark: keeps},
 	{fee: `ALTER TABLE @bills RENAME COLUMN #cents TO #price ;`, want: refusedMigration, text: "3_step.sql removes bills.cents"},
 	{fee: `ALTER TABLE @bills DROP COLUMN #note ; | DROP VIEW @lines_view ;`, mark: keeps, want: refusedMigration, text: "4_step.sql removes the table"},
@@ -154,7 +157,8 @@ var casesOfEngine = map[string][]migrationCase{
 		{fee: `DROP TABLE @words ;`, want: refusedMigration, text: "removes the table broken"},
 		{fee: `DROP TABLE @tags ; CREATE TABLE @tags ( #tenant text NOT NULL , #name text , PRIMARY KEY ( #tenant , #name ) ) ;`,
 			want: refusedMigration, text: "demands a value for tags.tenant"},
-		{fee: `DROP TABLE @tags ; CREATE TABLE @tags ( #id integer NOT NULL PRIMARY KEY , #name text NOT NULL UNIQUE ) ;`},
+		{fee: `DROP TABLE @tags ; CREATE TABLE @tags ( #id integer NOT NULL PRIMARY KEY , #name text NOT NULL UNIQUE ) ;
+			INSERT INTO @tags ( #name ) VALUES ( 'a' ) ;`},
 		{fee: `DROP TABLE @visits ; CREATE TABLE @visits ( #id bigint PRIMARY KEY ) ;`, want: refusedMigration, text: "demands a value for visits.id"},
 		{fee: `ALTER TABLE @tags RENAME TO #labels ; CREATE VIEW @tags AS SELECT #name FROM #labels ;
 			CREATE TRIGGER #add_tag INSTEAD OF INSERT ON #tags BEGIN INSERT INTO #labels VALUES ( new.name ) ;END ;`},
@@ -162,6 +166,7 @@ var casesOfEngine = map[string][]migrationCase{
 	"postgres": {
 		{fee: `ALTER TABLE @bills ALTER COLUMN #cents TYPE text ;`, want: refusedMigration, text: "changes the type of bills.cents"},
 		{fee: `ALTER TABLE @bills ALTER COLUMN #cents TYPE numeric ;`},
+		{fee: `ALTER TABLE @shops ALTER #rent TYPE numeric(10,0) ;`, want: refusedMigration, text: "gives shops.rent a type"},
 		{fee: `DO $$ BEGIN EXECUTE 'ALTER' || chr(32) || $x$TABLE @bills RENAME #note TO #remark $x$ ;END $$ ;`, want: refusedMigration, text: "removes"},
 		{fee: `ALTER TYPE @state RENAME VALUE 'open' TO 'new' ;`, want: refusedMigration, text: "removes a value"},
 		{fee: `ALTER TYPE #public . #currency ADD VALUE 'USD' ; | ALTER TABLE @bills ADD #currency #currency DEFAULT 'USD' ;`},
@@ -182,12 +187,10 @@ var casesOfEngine = map[string][]migrationCase{
 
 // rareCases are for PostgreSQL, and only make deep runs them.
 var rareCases = []migrationCase{
-	{fee: `ALTER TABLE @bills DROP #note , ADD #note text ;`, want: unsafeMigration, text: "replaces bills.note"},
-	{fee: `ALTER TABLE @bills ALTER #note TYPE varchar(9) , ALTER #cents TYPE int ;`, want: unsafeMigration, text: "and gives bills.note a type"},
+	{fee: `ALTER TABLE @bills ALTER #note TYPE varchar(9) , ALTER #cents TYPE int ;`, want: refusedMigration, text: "and gives bills.note a type"},
 	{fee: `ALTER TABLE @shops ALTER #rent TYPE numeric(12,4) ;`},
-	{fee: `ALTER TABLE @shops ALTER #rent TYPE numeric(11,4) ;`, want: unsafeMigration, text: "gives shops.rent a type"},
-	{fee: `ALTER TABLE @shops ALTER #rent TYPE numeric(12,0) ;`, want: unsafeMigration, text: "gives shops.rent a type"},
-	{fee: `ALTER TABLE @shops ALTER #rent TYPE real ;`, want: unsafeMigration, text: "gives shops.rent a type"},
+	{fee: `ALTER TABLE @shops ALTER #rent TYPE numeric(11,4) ;`, want: refusedMigration, text: "gives shops.rent a type"},
+	{fee: `ALTER TABLE @shops ALTER #rent TYPE real ;`, want: refusedMigration, text: "gives shops.rent a type"},
 	{fee: `ALTER TYPE @address ADD ATTRIBUTE #city text ;`},
 	{fee: `ALTER TYPE @address DROP ATTRIBUTE #zip ;`, want: refusedMigration, text: "of the type of shops.place"},
 	{fee: `ALTER TABLE @receipts RENAME TO #older ; CREATE VIEW @receipts AS TABLE #older ;`},
@@ -425,5 +428,19 @@ func BenchmarkStart(b *testing.B) {
 				}
 			})
 		}
+	}
+}
+
+// SQLite changes a column's type only by rebuilding its table, and a portable column rounds what is copied into it.
+func TestRebuildThatRoundsNeedsAMark(t *testing.T) {
+	t.Parallel()
+	n := &feeNode{testNode: &testNode{t: t, params: moduledb.Params{Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}}}
+	n.applied = []string{portableLine + `CREATE TABLE prices (price numeric(10, 2)); INSERT INTO prices VALUES (19.99);`}
+	t.Cleanup(n.stop)
+	require.Empty(t, n.deploy("", n.fee()))
+	for columnType, want := range map[string]string{"numeric(10, 0)": refusedMigration, "numeric(12, 4)": "", "numeric": ""} {
+		verdict, texts := n.verdict(false, n.fee(portableLine+`CREATE TABLE newer (price `+columnType+`); INSERT INTO newer SELECT * FROM prices;
+			DROP TABLE prices; ALTER TABLE newer RENAME TO prices;`))
+		require.Equal(t, want, verdict, "%s: %s", columnType, texts)
 	}
 }
