@@ -1,11 +1,9 @@
 package gatewayfx_test
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
 	"net/http"
-	"regexp"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -26,7 +24,7 @@ import (
 )
 
 // The node runs only the gateway, so the roles cannot come from a running user module.
-func TestStartWarnsAboutRolesThatNobodyDeclares(t *testing.T) {
+func TestStartRefusesRolesThatNobodyDeclares(t *testing.T) {
 	t.Parallel()
 	desk := modules.New(contract.Contract{Module: "desk", Major: 1}, modules.Routes(func(a *web.API) {
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/tickets", ID: "list-tickets", Roles: []string{"admin", "agent", "agnet"}},
@@ -37,7 +35,7 @@ func TestStartWarnsAboutRolesThatNobodyDeclares(t *testing.T) {
 	issuer.Defaults()
 	proxied := routes.Route{Name: "wiki", Path: "/wiki/{rest...}", Service: "wiki", Roles: []string{"agent", "editor"}}
 	proxied.Defaults()
-	const misspelled = `route="GET /tickets" role=agnet declared="[admin agent]"`
+	const misspelled = `route GET /tickets asks for the role "agnet", which is not among the declared roles [admin agent]`
 	for name, c := range map[string]struct {
 		options gatewayfx.Options
 		users   modules.Module
@@ -46,7 +44,7 @@ func TestStartWarnsAboutRolesThatNobodyDeclares(t *testing.T) {
 		want    []string
 	}{
 		"typed route":         {users: users, want: []string{misspelled}},
-		"proxied route":       {users: users, routes: []routes.Route{proxied}, want: []string{misspelled, `route=wiki role=editor declared="[admin agent]"`}},
+		"proxied route":       {users: users, routes: []routes.Route{proxied}, want: []string{misspelled, `route wiki asks for the role "editor"`}},
 		"role of an issuer":   {users: users, issuers: []auth.Issuer{issuer}},
 		"another user module": {users: modulestest.Fake(users)},
 		"Identify":            {users: users, options: gatewayfx.Options{Identify: func(*http.Request) (p contract.Principal, _ error) { return p, nil }}},
@@ -56,12 +54,14 @@ func TestStartWarnsAboutRolesThatNobodyDeclares(t *testing.T) {
 		settings := kernel.Open(gateway).Settings().(*gatewayfx.Settings)
 		settings.Issuers = c.issuers
 		settings.Routes = c.routes
-		var log bytes.Buffer
 		placement := kernel.Placement{All: kernel.OpenAll(gateway, c.users, desk), Placed: []string{"gateway"},
 			Settings: map[string]any{"gateway": settings}, Delivery: model.DefaultSettings()}
-		require.NoError(t, placement.Wire(slog.New(slog.NewTextHandler(&log, nil)), wiring.Invoke(func(*httpapi.API) {}),
+		err := placement.Wire(slog.New(slog.DiscardHandler), wiring.Invoke(func(*httpapi.API) {}),
 			wiring.ExportValues(modules.Node{Name: "test", Dir: t.TempDir()}),
-			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() })), name)
-		require.Equal(t, c.want, regexp.MustCompile(`route=.* declared=".*?"`).FindAllString(log.String(), -1), name)
+			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() }))
+		require.Equal(t, c.want != nil, err != nil, "%s: %v", name, err)
+		for _, want := range c.want {
+			require.ErrorContains(t, err, want, name)
+		}
 	}
 }

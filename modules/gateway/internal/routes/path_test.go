@@ -38,13 +38,15 @@ func TestDefaultPorts(t *testing.T) {
 	}
 }
 
-func TestWarningOfOtherRouters(t *testing.T) {
+func TestWildcardsOfOtherRoutersAreRefused(t *testing.T) {
 	t.Parallel()
-	for path, want := range map[string]string{"/api/*": "{rest...}", "/api/:id/x": "{id}", "/api/**": "{rest...}", "/v1/a:cancel": "", "/api/{rest...}": ""} {
-		r := route("a", path)
-		table(t, r)
-		require.Contains(t, r.Warning(), want)
-		require.Equal(t, want == "", r.Warning() == "", path)
+	for _, path := range []string{"/api/*", "/api/:id/x", "/api/**"} {
+		_, err := routes.New([]routes.Route{route("a", path)}, nil, nil)
+		require.ErrorContains(t, err, "must have {name} for one segment", path)
+	}
+	literal := table(t, route("star", "/api/%2A"), route("colon", "/api/%3Aid"), route("verb", "/v1/a:cancel"))
+	for target, want := range map[string]string{"/api/*": "star", "/api/:id": "colon", "/v1/a:cancel": "verb", "/api/7": ""} {
+		require.Equal(t, want, found(literal, "GET", target), target)
 	}
 }
 

@@ -28,6 +28,9 @@ func parsePattern(text string) (pattern, error) {
 			return pattern{}, fmt.Errorf("must have {names} that fill their segment, not %s", quote(text))
 		case strings.HasSuffix(name, "...") && i != len(p.segments)-1:
 			return pattern{}, fmt.Errorf("must have {%s} at its end, not in the middle of %s", name, quote(text))
+		case strings.Contains(s, "*"), len(s) > 1 && s[0] == ':': // a route that guards such a path would guard nothing
+			return pattern{}, fmt.Errorf("must have {name} for one segment, or {rest...} for all that follow, not %s: "+
+				"to match these characters themselves, write %%2A and %%3A", quote(s))
 		case s == "." || s == "..":
 			return pattern{}, fmt.Errorf("must have no segment %s", quote(s))
 		case s == "" && i != len(p.segments)-1:

@@ -147,7 +147,7 @@ func (r *Route) Passes(name string) bool {
 
 // Warning describes a setting of the route that is valid but probably a mistake. It returns "" if there is none.
 func (r *Route) Warning() string {
-	return cmp.Or(r.pathWarning(), r.grpcWarning(), r.canaryGuardWarning())
+	return cmp.Or(r.grpcWarning(), r.canaryGuardWarning())
 }
 
 // grpcWarning warns of a path that names a gRPC service but no method.
@@ -181,19 +181,4 @@ func (r *Route) canaryGuardWarning() string {
 		return ""
 	}
 	return fmt.Sprintf("route %s: guard has no effect until two versions get requests: give each a weight above 0, and a version setting that admits both", r.Name)
-}
-
-// pathWarning warns of a path in the syntax of another router. Such a path is valid, but * and :id match only literally.
-func (r *Route) pathWarning() string {
-	segments := strings.Split(r.Path, "/")
-	i := slices.IndexFunc(segments, func(s string) bool { return strings.Contains(s, "*") || len(s) > 1 && s[0] == ':' })
-	if i < 0 {
-		return ""
-	}
-	name := "name"
-	if segments[i][0] == ':' {
-		name = segments[i][1:]
-	}
-	return fmt.Sprintf("route %s: in the path %s, %s is not a wildcard and matches only itself: write {%s} for one segment, or {rest...} for all that follow",
-		r.Name, r.Path, segments[i], name)
 }

@@ -63,7 +63,7 @@ func TestSameAsServeMux(t *testing.T) {
 		for i := range 12 {
 			path := ""
 			for depth := range random.IntN(3) {
-				path += "/" + one("a", "b", "%61", "*", fmt.Sprintf("{x%d}", depth), "{twice}")
+				path += "/" + one("a", "b", "%61", "%2A", fmt.Sprintf("{x%d}", depth), "{twice}")
 			}
 			r := route(fmt.Sprint("r", i), path+"/"+one("a", "b", "{last}", "{rest...}", "", "{$}"))
 			r.Methods = strings.Fields(one("", "", "GET", "HEAD", "POST"))

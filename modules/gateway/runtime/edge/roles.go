@@ -1,7 +1,8 @@
 package edge
 
 import (
-	"log/slog"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -12,18 +13,19 @@ import (
 // KnownRoles lists all roles that a user can have.
 type KnownRoles struct{ Names []string }
 
-// warnAboutUnknownRoles logs each role that a typed or proxied route asks for, although no user can have it. Such a role is probably
-// misspelled. A nil k means that any role is possible.
-func (k *KnownRoles) warnAboutUnknownRoles(log *slog.Logger, typed []httpapi.RouteInfo, proxied *routes.Table) {
+// refuseOthers returns an error for each role that a typed or proxied route asks for, although no user can be given it. Such a role is
+// probably misspelled. A nil k means that any role is possible.
+func (k *KnownRoles) refuseOthers(typed []httpapi.RouteInfo, proxied *routes.Table) error {
 	if k == nil {
-		return
+		return nil
 	}
 	declared := slices.Compact(slices.Sorted(slices.Values(k.Names)))
+	var errs []error
 	check := func(route string, roles []string) {
 		for _, role := range roles {
 			if !slices.Contains(declared, role) {
-				log.Warn("a route asks for a role that nobody declares, so no user can have it", "route", route, "role", role, "declared", declared,
-					"hint", "correct the route's role, or add it to userfx.Options.Roles or to the roles of an issuer in gateway.issuers")
+				errs = append(errs, fmt.Errorf("route %s asks for the role %q, which is not among the declared roles %v: "+
+					"correct it, or add it to userfx.Options.Roles or to the roles of an issuer in gateway.issuers", route, role, declared))
 			}
 		}
 	}
@@ -35,4 +37,5 @@ func (k *KnownRoles) warnAboutUnknownRoles(log *slog.Logger, typed []httpapi.Rou
 	for _, route := range proxied.Routes() {
 		check(route.Name, route.Roles)
 	}
+	return errors.Join(errs...)
 }

@@ -95,10 +95,11 @@ func (r *Routes) load(to Routing) (Diff, error) {
 	if err != nil {
 		return Diff{}, err
 	}
-	if err := errors.Join(r.validateRateLimitSelectors(to.Limits, table), checkPorts(context.Background(), r.ports, table)); err != nil {
+	err = errors.Join(
+		r.validateRateLimitSelectors(to.Limits, table), checkPorts(context.Background(), r.ports, table), r.roles.refuseOthers(r.api.Routes(), table))
+	if err != nil {
 		return Diff{}, err
 	}
-	r.roles.warnAboutUnknownRoles(r.log, r.api.Routes(), table)
 	r.guard.SetRateLimitRules(to.Limits)
 	r.api.SetCORS(to.CORS.Web())
 	defer r.registryWatcher.startIfNeeded()
