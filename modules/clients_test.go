@@ -2,8 +2,8 @@ package modules_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
-	"strings"
 	"sync"
 	"testing"
 
@@ -13,6 +13,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
@@ -111,16 +112,32 @@ func TestInterfaceThatTheClientLacks(t *testing.T) {
 	startHost(t, bell(newBellClient), provides)
 }
 
-func TestUnboundMethodIsAWarning(t *testing.T) {
+func TestFaultsStopTheStartAndTheCheck(t *testing.T) {
 	t.Parallel()
-	warnings := func(client any) string {
-		var log strings.Builder
-		_, _, err := wireHost(t, slog.New(slog.NewTextHandler(&log, nil)), bell(client))
-		require.NoError(t, err)
-		return log.String()
+	type Customer struct{ ID string }
+	type placed struct {
+		Customer
+		ID string
 	}
-	require.Contains(t, warnings(func(l rpc.Link) ringer { return bellClient{rpc.Bind(l, ringMethod), &muteClient{}} }), "module=bell methods=[Mute]")
-	require.Empty(t, warnings(newOwnRinger))
+	shop := modules.New(contract.Contract{Module: "shop", Major: 1, Topics: []contract.AnyTopic{
+		contract.Topic[placed]{Name: "shop.placed", Schema: 1, Key: func(p placed) string { return p.ID }},
+	}}, modules.Database(nil))
+	unbound := bell(func(l rpc.Link) ringer { return bellClient{rpc.Bind(l, ringMethod), &muteClient{}} })
+	h, _, err := wireHost(t, slog.New(slog.DiscardHandler), shop, unbound)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, h.CloseStores(context.WithoutCancel(t.Context()))) })
+
+	refusal, _ := errors.AsType[*release.RefusedError](h.OpenStores(t.Context()))
+	require.ErrorContains(t, refusal, "shop.placed event.Customer.ID is lost")
+	require.ErrorContains(t, refusal, "does not bind Mute")
+	require.Equal(t, "shop:types,bell:client", refusal.AcceptableNames())
+	report, err := h.CheckStores(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, refusal.Findings, report.Findings)
+
+	h, _, err = wireHost(t, slog.New(slog.DiscardHandler), bell(newOwnRinger))
+	require.NoError(t, err)
+	require.NoError(t, h.OpenStores(t.Context()))
 }
 
 func TestForgottenStepsFailTheStart(t *testing.T) {

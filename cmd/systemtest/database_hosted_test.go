@@ -232,9 +232,8 @@ func TestPlatformDatabaseURL(t *testing.T) {
 	ada.expect(201, "POST", "/sessions", signIn)
 	p.Stop()
 
-	p, ada = run("DATABASE_URL=" + database)
+	p, ada = run("DATABASE_URL="+database, "HOLON_PLATFORM_VARIABLES=false")
 	ada.expect(401, "POST", "/sessions", signIn)
 	require.FileExists(t, filepath.Join(p.Dir, store.FileOf("user")))
-	p.AwaitOutput("the variable DATABASE_URL is ignored")
 	p.RequireOutputLacks(database)
 }

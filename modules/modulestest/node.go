@@ -21,7 +21,6 @@ import (
 	"holon/modules/runtime/messaging/mailer"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
-	"holon/transport/runtime/encoding/shape"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -63,11 +62,6 @@ func Start(t *testing.T, mode Mode, all []modules.Module, options ...Option) *No
 	t.Helper()
 	c := newConfig(t.TempDir(), options...)
 	modulesToRun := kernel.Complete(slices.Concat(kernel.OpenAll(all...), c.elsewhere))[:len(all)]
-	for _, m := range modulesToRun {
-		if !c.allowLosses {
-			require.NoError(t, shape.Losses(m.Contract), "module %s has values that do not arrive whole", m.Name)
-		}
-	}
 	if mode.postgres || envSelectsPostgres(t) {
 		c.database = databaseForDir(t, c.dir, c.noSuperuser)
 	}

@@ -63,7 +63,6 @@ type config struct {
 	elsewhere       []kernel.Module
 	deliveryChanges []func(*model.Settings)
 	inlets          []broker.Inlet
-	allowLosses     bool
 	together        bool
 	alsoOnPostgres  bool
 	noSuperuser     bool
@@ -113,9 +112,6 @@ func Together() Option { return func(c *config) { c.together = true } }
 // AlsoOnPostgres makes [Each] run the test one more time, with the modules' data in PostgreSQL. That subtest uses the same mode as the
 // last SQLite subtest, and is skipped with -short. [Mode.OnPostgres] explains how the server is found.
 func AlsoOnPostgres() Option { return func(c *config) { c.alsoOnPostgres = true } }
-
-// AllowLosses lets a test start although a field of a contract does not arrive whole. Use it if a type leaves a field out on purpose.
-func AllowLosses() Option { return func(c *config) { c.allowLosses = true } }
 
 // NoSuperuser makes the modules connect to the tests' own PostgreSQL server with an ordinary role that owns the database. By default
 // they are a superuser, to whom row-level security applies only with modules.Tenant. With HOLON_TEST_DATABASE, they always have the role in that address.

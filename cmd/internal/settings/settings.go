@@ -91,6 +91,8 @@ func LoadEmbedded(e program.CommandEnvironment, values map[string]string) (*Sett
 	if s.JoinToken, err = s.JoinTokenFromEnv(); err != nil {
 		return nil, err
 	}
+	isChosen := values["platform_variables"] != "" || s.Origin("database").Layer != loader.FromDefault
+	s.IgnoresDatabaseURL = !isChosen && program.Getenv(e.Env, "DATABASE_URL") != ""
 	if s.NewStores = newStoresFromEnv(e.Env); s.NewStores == nil && program.Getenv(e.Env, newStoreVariable) != "" {
 		s.Warnings = append(s.Warnings, newStoreVariable+" is ignored, because its time is missing or over an hour away: remove it")
 	}
@@ -127,7 +129,7 @@ func loadOnce(p program.Program, s loader.Sources, embeddedModules ...string) (*
 		return nil, err
 	}
 	out.Loaded = loaded
-	err = cmp.Or(out.refuseMovedMailVariables(), err)
+	err = cmp.Or(out.refuseMovedMailVariables(), out.refuseFormerModuleVariables(), err)
 	out.Warnings = append(out.Warnings, out.missingGatewayWarnings(p)...)
 	if g, ok := out.Sections["gateway"].(interface{ Warnings() []string }); ok {
 		out.Warnings = append(out.Warnings, g.Warnings()...)
@@ -222,7 +224,7 @@ func (s *Settings) Placement() kernel.Placement {
 	}
 	return kernel.Placement{
 		All: s.Program.Modules, Placed: s.Placed, Settings: s.Sections, Strict: s.Config.Strict, Delivery: delivery,
-		Outlets: s.Outlets, Inlets: s.Inlets, Accept: s.Config.Accept, SMTP: s.SMTP,
+		Outlets: s.Outlets, Inlets: s.Inlets, Accept: s.Config.Accept, IgnoresDatabaseURL: s.IgnoresDatabaseURL, SMTP: s.SMTP,
 		InDevelopment: program.Getenv(s.Sources.Env, DevelopmentVariable) == "true",
 	}
 }

@@ -43,15 +43,14 @@ func (s *Settings) movedMailHints() map[string]string {
 // refuseMovedMailVariables returns an error for each variable that sets one of movedMailKeys. An unknown variable causes only a warning,
 // and the node would then send no mails.
 func (s *Settings) refuseMovedMailVariables() error {
-	variableOf := func(key string) string { return "HOLON_" + strings.ToUpper(strings.ReplaceAll(key, ".", "_")) }
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(movedMailKeys)) {
-		name := variableOf(key)
+		name := loader.VariableOf(key)
 		isSetting := slices.Contains(s.Known(), strings.TrimSuffix(key, "_file")) // a program may have its own module user
 		if !isSetting && program.Getenv(s.Sources.Env, name) != "" {
 			errs = append(errs, &loader.Error{
 				Origin: loader.Origin{Layer: loader.FromEnv, Name: name}, Message: "this program has no setting " + key,
-				Hint: "rename the variable to " + variableOf(s.smtpKey()+"."+movedMailKeys[key]),
+				Hint: "rename the variable to " + loader.VariableOf(s.smtpKey()+"."+movedMailKeys[key]),
 			})
 		}
 	}

@@ -64,7 +64,7 @@ func (ld *loader) applyEnv() (warnings []string) {
 		}
 		switch n, hint := sch.namedSectionForVariable(name), ld.missingFeatureHint(name); {
 		case n != nil:
-			form := envName(joinKey(n.key, placeholderName)) + "_SETTING"
+			form := VariableOf(joinKey(n.key, placeholderName)) + "_SETTING"
 			ld.problems.add(&Error{Origin: from, Message: "unknown variable", Next: "holon config reference",
 				Hint: cmp.Or(hint, fmt.Sprintf("%s takes up to %d names, with variables of the form %s; %s", n.key, maxNamedGroups, form, groupNameRule))})
 		case hint != "":
@@ -92,7 +92,7 @@ func (ld *loader) addNamedGroupsFromEnv(links serviceLinkDetector) {
 // Sources.Absent. For any other variable it returns "".
 func (ld *loader) missingFeatureHint(variable string) string {
 	for _, general := range slices.Sorted(maps.Keys(ld.sources.Absent)) {
-		if slices.ContainsFunc(ld.schema.expandKeyPlaceholders(general), func(key string) bool { return strings.HasPrefix(variable, envName(key)+"_") }) {
+		if slices.ContainsFunc(ld.schema.expandKeyPlaceholders(general), func(key string) bool { return strings.HasPrefix(variable, VariableOf(key)+"_") }) {
 			return ld.sources.Absent[general]
 		}
 	}
@@ -148,7 +148,7 @@ func (s Sources) lookupEnv(name string) (string, bool) {
 
 // applyPlatformVariables applies the variables PORT and DATABASE_URL, which hosting platforms set. The user must opt in with the
 // setting platform_variables, because DATABASE_URL may be meant for another purpose. If that setting is absent, the user gets a
-// warning that the variables are ignored.
+// warning that the variables are ignored, and a start creates no SQLite file.
 func (l *Loaded) applyPlatformVariables(s Sources) {
 	c := &l.Config
 	if !c.PlatformVariables && l.Origin("platform_variables").Layer != FromDefault {
@@ -163,7 +163,9 @@ func (l *Loaded) applyPlatformVariables(s Sources) {
 	}
 	if url, _ := s.lookupEnv("DATABASE_URL"); strings.TrimSpace(url) != "" {
 		url = strings.TrimSpace(url)
-		l.applyPlatformVariable("DATABASE_URL", "database", url, l.Origin("database").Layer == FromDefault, url == c.Database)
+		isUnset := l.Origin("database").Layer == FromDefault
+		l.IgnoresDatabaseURL = isUnset && !c.PlatformVariables
+		l.applyPlatformVariable("DATABASE_URL", "database", url, isUnset, url == c.Database)
 	}
 }
 

@@ -167,6 +167,7 @@ func TestPlatformVariables(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, c.addr, l.Config.HTTP.Addr)
 			require.Equal(t, c.database, l.Config.Database)
+			require.Equal(t, c.database == "" && c.warning != "", l.IgnoresDatabaseURL)
 			if c.warning == "" {
 				require.Empty(t, l.Warnings)
 				return

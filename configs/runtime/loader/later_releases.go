@@ -92,7 +92,7 @@ func (ld *loader) laterReleaseEnvNames() map[string]string {
 	for general := range ld.sources.Later {
 		for _, key := range ld.schema.expandKeyPlaceholders(general) {
 			if ld.schema.byKey[key] == nil && !isInListItem(key) {
-				out[envName(key)] = key
+				out[VariableOf(key)] = key
 			}
 		}
 	}

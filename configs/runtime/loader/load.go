@@ -48,6 +48,8 @@ type Loaded struct {
 	File string
 	// Warnings describe likely mistakes that do not prevent a start. The caller should log them.
 	Warnings []string
+	// IgnoresDatabaseURL is true if the variable DATABASE_URL is set, but neither the setting database nor platform_variables.
+	IgnoresDatabaseURL bool
 
 	schema *schema
 	// fileBody is the parsed configuration file, and fileErr joins the mistakes that kept a part of it from being read.

@@ -118,7 +118,7 @@ func (n *userNamedSection) ensureGroup(sch *schema, name string, from Origin) *E
 // groupNameInVariable returns the user-chosen name in an environment variable, such as "shop" for HOLON_OUTLETS_SHOP_TOPICS. It
 // reports false if the variable lacks this section's prefix.
 func (n *userNamedSection) groupNameInVariable(variable string) (string, bool) {
-	suffix, ok := strings.CutPrefix(variable, envName(n.key)+"_")
+	suffix, ok := strings.CutPrefix(variable, VariableOf(n.key)+"_")
 	name, _, _ := strings.Cut(suffix, "_")
 	return strings.ToLower(name), ok
 }

@@ -167,7 +167,7 @@ func (s *schema) checkListItemType(key string, list reflect.Type) error {
 
 func (s *schema) addSetting(field *setting) {
 	if !isInListItem(field.key) && !isStructSlice(field.value.Type()) { // variables cannot set a list of groups
-		field.env = envName(field.key)
+		field.env = VariableOf(field.key)
 	}
 	if name := lastKeySegment(field.key); field.secret && s.namedSectionForKey(field.key) == nil && !slices.Contains(s.secretNames, name) {
 		s.secretNames = append(s.secretNames, name)
@@ -362,7 +362,8 @@ func (s *setting) itemOrigin(item int) Origin {
 // envPrefix is the prefix of every setting's variable.
 const envPrefix = "HOLON_"
 
-func envName(key string) string {
+// VariableOf returns the name of the environment variable for a setting's key.
+func VariableOf(key string) string {
 	return envPrefix + strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(key))
 }
 

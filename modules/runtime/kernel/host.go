@@ -81,19 +81,24 @@ func newHost(
 	h.health = healthChecker{nodeServices: s, runs: h.runs}
 	statuses.setFaultsFunc(h.health.faultsForStatusReport)
 	l.placement.warnAboutForbiddenCalls(log)
-	warnAboutUnsetClientMethods(log, l.placement.All)
 	return h, nil
 }
 
 // ClaimStores locks the modules' databases, so that a node fails early if another process uses its data.
 func (h *Host) ClaimStores(ctx context.Context) error { return h.runs.modulesOnNode().lockStores(ctx) }
 
-// OpenStores locks, opens and migrates the modules' databases. It first compares this release with the one that they have recorded.
-func (h *Host) OpenStores(ctx context.Context) error { return h.runs.modulesOnNode().openStores(ctx) }
+// OpenStores locks, opens and migrates the modules' databases. It first refuses a program with faults, and compares this release with the
+// one that the databases have recorded.
+func (h *Host) OpenStores(ctx context.Context) error {
+	if err := release.RefusalOf(h.layout.placement.faults()); err != nil {
+		return err
+	}
+	return h.runs.modulesOnNode().openStores(ctx)
+}
 
 // CheckStores reports what OpenStores would refuse, and tries the pending migrations on copies. It opens and changes nothing.
 func (h *Host) CheckStores(ctx context.Context) (release.Report, error) {
-	return h.node.deployer.deployOf(h.runs.modulesOnNode()).Check(ctx)
+	return h.node.deployer.deployOf(h.runs.modulesOnNode()).Check(ctx, h.layout.placement.faults()...)
 }
 
 // ClaimHomes records in each module's SQLite database that only this node may run the module. A module on SQLite needs exactly one

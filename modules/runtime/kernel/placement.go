@@ -48,6 +48,8 @@ type Placement struct {
 	InDevelopment bool
 	// Accept names the changes with which the node starts although they lose work; see docs/change.md.
 	Accept []string
+	// IgnoresDatabaseURL is for release.Deploy.
+	IgnoresDatabaseURL bool
 	// Delivery configures the delivery of events.
 	Delivery model.Settings
 	// Outlets configure which events are sent to external brokers. Inlets configure which messages from brokers become events. Each

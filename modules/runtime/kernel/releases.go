@@ -48,7 +48,9 @@ func (d *deployer) deployOf(runs moduleRunList) release.Deploy {
 		accept = append(slices.Clip(accept), release.AcceptAll)
 	}
 	stores := collectFromModules(runs, func(run *moduleRun) []*release.Store { return run.Releases })
-	return release.Deploy{Declared: d.declared(), Version: d.version, Accept: accept, Stores: stores, Log: d.log}
+	return release.Deploy{
+		Declared: d.declared(), Version: d.version, Accept: accept, Stores: stores, IgnoresDatabaseURL: d.placement.IgnoresDatabaseURL, Log: d.log,
+	}
 }
 
 // open opens the databases, and tells the dispatcher what they know about earlier releases. A module without a database learns that from

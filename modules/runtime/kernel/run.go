@@ -14,7 +14,6 @@ import (
 	"holon/modules/runtime/work/scheduler"
 	"holon/transport/rpc"
 	"holon/transport/runtime/calls/callctx"
-	"holon/transport/runtime/encoding/shape"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -64,9 +63,6 @@ func (run *moduleRun) registerHandlers() error {
 	for _, r := range run.Inlets {
 		methods, hooks := r.WebhookRPCMethods()
 		m.Contract.Methods, handlers = slices.Concat(m.Contract.Methods, methods), append(handlers, hooks...)
-	}
-	if err := shape.Losses(m.Contract); err != nil { // not an error, because the program may never use these fields
-		run.log.Warn("a contract has values that do not arrive whole", "module", m.Name, "err", err)
 	}
 	errs := []error{
 		run.dispatcher.Register(m.Contract, handlers...),

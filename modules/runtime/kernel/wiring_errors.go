@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -214,15 +213,4 @@ func (p *modulePart) explainNonConstructor(t reflect.Type) string {
 		}
 	}
 	return fmt.Sprintf("%s has a value of type %v where a constructor must be: give a function that returns the value (New, not New())", p.title, t)
-}
-
-// warnAboutUnsetClientMethods logs a warning for each method of a hand-written client that has no function set, and would panic when
-// called. Such a method is not an error, because a program may never call it, or may set its function later.
-func warnAboutUnsetClientMethods(log *slog.Logger, all []Module) {
-	for _, m := range all {
-		if unbound := m.clientConstructor().UnboundMethods(); unbound != nil {
-			log.Warn("a module's client does not bind all of its methods: a call of these will panic", "module", m.Name, "methods", unbound,
-				"hint", "add rpc.Bind to its constructor, or generate it with holon/cmd/generate")
-		}
-	}
 }

@@ -21,7 +21,9 @@ type Deploy struct {
 	Version string
 	Accept  []string
 	Stores  []*Store
-	Log     *slog.Logger
+	// IgnoresDatabaseURL is true if the variable DATABASE_URL is set, and no setting says whether it is meant for the node.
+	IgnoresDatabaseURL bool
+	Log                *slog.Logger
 }
 
 // Open opens the databases. It returns a *RefusedError, and changes nothing, if the release would lose, strand or double work. After any
@@ -31,9 +33,8 @@ func (d Deploy) Open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	refused := slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return f.Level != Refused })
-	if len(refused) > 0 {
-		return &RefusedError{refused}
+	if err := RefusalOf(findings); err != nil {
+		return err
 	}
 	for _, f := range findings {
 		level := slog.LevelWarn
@@ -143,9 +144,10 @@ func abandonHandovers(ctx context.Context, plans []*storePlan) (err error) {
 }
 
 // Check finds out what Open would do, and tries all pending migrations on copies. It only reads the databases, which nodes may have open.
-func (d Deploy) Check(ctx context.Context) (Report, error) {
+// The report begins with the caller's own findings.
+func (d Deploy) Check(ctx context.Context, known ...Finding) (Report, error) {
 	plans, findings, err := d.plan(ctx, true)
-	return newReport(plans, findings), err
+	return newReport(plans, slices.Concat(known, findings)), err
 }
 
 // plan reads all databases. If the release is the one that they have recorded, that takes one query for each.
@@ -178,9 +180,20 @@ func (d Deploy) plan(ctx context.Context, isCheck bool) (plans []*storePlan, fin
 			return nil, nil, err
 		}
 	}
-	findings = collectFindings(plans, b)
+	findings = append(collectFindings(plans, b), d.findUnwantedFiles(plans)...)
 	Accept(findings, d.Accept)
 	return plans, findings, nil
+}
+
+// findUnwantedFiles refuses new SQLite files on what may be a hosting platform, whose disk lasts only until the next deploy.
+func (d Deploy) findUnwantedFiles(plans []*storePlan) []Finding {
+	at := slices.IndexFunc(plans, func(p *storePlan) bool { return p.owner == "" && !p.db.Shared() })
+	if !d.IgnoresDatabaseURL || at < 0 {
+		return nil
+	}
+	return []Finding{{Name: "DATABASE_URL", Level: Refused, Module: plans[at].Module(),
+		Change: "this variable is set, but module " + plans[at].Module() + " would keep its data in a new SQLite file",
+		Remedy: "Set platform_variables (HOLON_PLATFORM_VARIABLES) to true if the node is to use that database, or else to false."}}
 }
 
 // tryCode tries the Key functions on the stored work, and the flows on their open runs. It does so even for an unchanged record, which

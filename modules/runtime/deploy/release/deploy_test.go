@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -16,6 +17,7 @@ import (
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/db/store"
 	"holon/modules/runtime/work/eventlog"
 	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
@@ -299,4 +301,22 @@ func TestHandoverOfTwoTablesWithOneName(t *testing.T) {
 		till := testModule{name: "till", migrations: migrations, takes: map[string][]string{"fee": {"receipts"}, "fine": {"receipts"}}}
 		require.Equal(t, "fine:receipts", n.deploy("", till))
 	})
+}
+
+func TestNoFileIsCreatedBesideAnIgnoredDatabaseURL(t *testing.T) {
+	t.Parallel()
+	n := &testNode{t: t, params: moduledb.Params{Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}}
+	t.Cleanup(n.stop)
+	fee := testModule{name: "fee", migrations: []string{createReceipts}}
+	open := func() error {
+		d := n.prepare("", fee)
+		d.IgnoresDatabaseURL = true
+		return d.Open(t.Context())
+	}
+	require.ErrorContains(t, open(), "module fee would keep its data in a new SQLite file")
+	require.NoFileExists(t, filepath.Join(n.params.Dir, store.FileOf("fee")))
+
+	require.Empty(t, n.deploy("", fee))
+	n.stop()
+	require.NoError(t, open(), "a node that has its data keeps running")
 }

@@ -143,8 +143,17 @@ func Accept(findings []Finding, names []string) {
 // RefusedError reports that a release has not started, and that nothing was changed.
 type RefusedError struct{ Findings []Finding }
 
+// RefusalOf returns a *RefusedError with the findings that stop a start, or nil if there are none.
+func RefusalOf(findings []Finding) error {
+	refused := slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return f.Level != Refused })
+	if len(refused) == 0 {
+		return nil
+	}
+	return &RefusedError{refused}
+}
+
 func (e *RefusedError) Error() string {
-	text := "this release does not fit the data, so nothing was changed"
+	text := "this release is refused, and nothing was changed"
 	for _, f := range e.Findings {
 		text += "\n    " + f.String()
 	}

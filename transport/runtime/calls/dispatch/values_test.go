@@ -98,7 +98,14 @@ func TestStartNamesTheFieldsThatAreLost(t *testing.T) {
 		Cached
 		IP netip.Addr
 	}
+	type allowed struct {
+		Base  `holon:"lossy"`
+		ID    string
+		Maybe **string `holon:"lossy"`
+		Other **string
+	}
 	for _, row := range []struct{ got, want []string }{
+		{lossesOf[[]envelope[allowed]](), []string{"m reply.V.Other is"}},
 		{lossesOf[twoIDs](), []string{"m reply.Base.ID is", "m reply.Other.ID is", "t event.Base.ID is", "t event.Other.ID is"}},
 		{lossesOf[map[string][]*reading](), []string{"m reply.Value is", "t event.Value is"}},
 		{lossesOf[envelope[hiddenID]](), []string{"m reply.V.Base.ID is", "t event.V.Base.ID is"}},

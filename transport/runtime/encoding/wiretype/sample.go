@@ -80,7 +80,7 @@ func partsOf(t reflect.Type) (parts []reflect.StructField) {
 	case reflect.Struct:
 		for _, f := range fields.JSON.Declared(t) {
 			if f.IsExported() {
-				parts = append(parts, reflect.StructField{Name: f.Path, Type: f.Type, Index: f.Index})
+				parts = append(parts, reflect.StructField{Name: f.Path, Type: f.Type, Tag: f.Tag, Index: f.Index})
 			}
 		}
 		return parts

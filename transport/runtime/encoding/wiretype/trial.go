@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/fxamacker/cbor/v2"
@@ -22,12 +23,12 @@ import (
 var wholeInCalls, wholeInEvents sync.Map
 
 // Losses sends samples of a contract's requests, replies and events through their encodings, and describes each field that does not
-// arrive whole. It skips the types that plain.Validate refuses.
+// arrive whole. It skips the types that plain.Validate refuses, and the fields that have [LossyTag].
 func Losses(c contract.Contract) (losses []string) {
 	try := func(tr trial, whole *sync.Map, path string, t reflect.Type) {
 		if isWhole, _ := whole.Load(t); isWhole != true && plain.Validate("", t) == nil {
-			found := tr.losses(path, t)
-			whole.Store(t, found == nil)
+			found := withoutAllowed(tr.losses(path, t), path, t)
+			whole.Store(t, len(found) == 0)
 			losses = append(losses, found...)
 		}
 	}
@@ -37,6 +38,27 @@ func Losses(c contract.Contract) (losses []string) {
 	}
 	for _, topic := range c.Topics {
 		try(eventTrial, &wholeInEvents, topic.Info().Name+" event", topic.Info().Event)
+	}
+	return losses
+}
+
+// LossyTag is the struct tag with which an author allows that a field, or a part of it, does not arrive.
+const LossyTag = `holon:"lossy"`
+
+// withoutAllowed removes the losses within the fields of t that have [LossyTag]. Each loss begins with the path of its field.
+func withoutAllowed(losses []string, path string, t reflect.Type) []string {
+	for _, part := range partsOf(t) {
+		partPath := path + part.Name
+		switch {
+		case len(losses) == 0:
+			return nil
+		case part.Tag.Get("holon") == "lossy":
+			losses = slices.DeleteFunc(losses, func(loss string) bool {
+				return strings.HasPrefix(loss, partPath+" ") || strings.HasPrefix(loss, partPath+".")
+			})
+		case !isOpaque(part.Type):
+			losses = withoutAllowed(losses, partPath, part.Type)
+		}
 	}
 	return losses
 }
