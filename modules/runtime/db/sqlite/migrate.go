@@ -31,6 +31,7 @@ type migrator struct {
 	pool *sql.DB
 	// observer is nil unless the file is a copy for a trial.
 	observer *migrate.Observer
+	counters idCounters
 }
 
 // migrate runs all pending migrations of the attached components and of the module.
@@ -38,6 +39,7 @@ type migrator struct {
 // It accepts a file that a later release has migrated further, because migrations normally keep the previous release working. If a
 // later migration breaks this release, fileSetup has already rejected the file.
 func (m *migrator) migrate(ctx context.Context) error {
+	m.counters = make(idCounters)
 	histories, err := m.migrationHistories()
 	if err != nil {
 		return err
@@ -177,7 +179,10 @@ func (m *migrator) runMigration(ctx context.Context, h migrate.History, source *
 	}
 	up := portable.UpSection(string(text))
 	atomic := !portable.NoTransaction.Match(text)
-	versions := h.Versions
+	if err := m.counters.saveBefore(ctx, m.pool, up); err != nil {
+		return err
+	}
+	var versions database.Store = counterRestoringVersionTable{h.Versions, m.counters}
 	if enforceForeignKeys = enforceForeignKeys && !foreignkeys.MustBeDisabledFor(up); !enforceForeignKeys {
 		guard, err := foreignkeys.NewMigrationGuard(ctx, m.pool, up, atomic)
 		if err != nil {
