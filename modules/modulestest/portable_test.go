@@ -18,7 +18,7 @@ func TestPortable(t *testing.T) {
 	Portable(t, orderfx.Module(), userfx.Module())
 
 	m := modules.New(contract.Contract{Module: "shop"},
-		modules.Database(fstest.MapFS{"00001_a.sql": {Data: []byte("-- +goose Up\nCREATE TABLE prices (id integer PRIMARY KEY, amount numeric);")}}))
+		modules.Database(fstest.MapFS{"00001_a.sql": {Data: []byte("-- +goose Up\nCREATE TABLE prices (id integer PRIMARY KEY, amount real);")}}))
 	problems := portabilityProblems(t, m, nil)
 	require.Len(t, problems, 2)
 	require.Contains(t, problems[0], "column prices.id (integer): SQLite fills it by itself and PostgreSQL does not; declare it bigint")

@@ -140,8 +140,10 @@ func TestValuesSurviveCopies(t *testing.T) {
 
 // Columns whose types were not adapted are copied if SQLite can store their values unchanged.
 func TestColumnsThatWereNotAdapted(t *testing.T) {
-	o := newCustomModule(t, "CREATE TABLE sales (id text PRIMARY KEY, at timestamp, day date, price numeric, extra json)",
+	o := newCustomModule(t, "CREATE TABLE sales (id text PRIMARY KEY, at text, day text, price real, extra text)",
 		"CREATE TABLE sales (id text PRIMARY KEY, at timestamptz, day date, price numeric(20,2), extra jsonb)")
+	o.exec(nil, "DROP TABLE sales", "CREATE TABLE sales (id text PRIMARY KEY, at timestamp, day date, price numeric, extra json)",
+		"SELECT 1") // only an earlier release could migrate to these types
 	o.exec(nil, `INSERT INTO sales VALUES ('a', '2026-01-31 13:00:00.123456789 +0100 CET m=+0.96', '2026-01-31', 19.9, '{"b":1e2,"a":1,"a":"\ud83d\ude00"}'),
 		('b', NULL, NULL, 7, '1.5') RETURNING id`)
 	require.NoError(t, o.copy(copyTableToPostgres))

@@ -171,15 +171,45 @@ func TestMigrationInACodePageIsRefused(t *testing.T) {
 	})
 }
 
+// applyAsEarlierRelease adds a migration to p, and runs it without a check of its types.
+func applyAsEarlierRelease(t *testing.T, p moduledb.Params, name, up string) {
+	t.Helper()
+	migrations := p.Migrations.(fstest.MapFS)
+	migrations[name] = storagetest.Migration("")
+	db, _, err := openWithEventLog(t, p)
+	require.NoError(t, err)
+	storagetest.MustExec(t, t.Context(), moduledb.SQL(db), up)
+	require.NoError(t, db.Close(t.Context()))
+	migrations[name] = storagetest.Migration(up)
+}
+
+// The module would write each time in a new form, which differs from that of the stored rows.
+func TestModuleWithOldTimeColumnsCannotBecomePortable(t *testing.T) {
+	t.Parallel()
+	p := storagetest.Params(t.TempDir())
+	migrations := fstest.MapFS{}
+	p.Migrations = migrations
+	applyAsEarlierRelease(t, p, "00001_a.sql", "CREATE TABLE a (at timestamp, seen datetime, day date, price numeric);")
+	migrations["00002_b.sql"] = storagetest.Migration("CREATE TABLE b (name text);")
+	db, _, err := openWithEventLog(t, p)
+	require.NoError(t, err, "the module stays as it was")
+	require.NoError(t, db.Close(t.Context()))
+
+	migrations["00003_c.sql"] = portableMigration("CREATE TABLE c (name text);")
+	_, _, err = openWithEventLog(t, p)
+	for _, column := range []string{"a.at", "a.seen", "a.day"} {
+		require.ErrorContains(t, err, "00001_a.sql: column "+column+" has")
+	}
+	require.NotContains(t, err.Error(), "a.price")
+}
+
 // TestChangeToPortableColumns follows docs/reference/column-types.md, with rows that were written before.
 func TestChangeToPortableColumns(t *testing.T) {
 	testenv.SkipIfRace(t)
 	storagetest.OnBothEngines(t, func(t *testing.T, p moduledb.Params) {
-		migrations := fstest.MapFS{"00001_posts.sql": storagetest.Migration("CREATE TABLE posts (at timestamp);")}
-		if p.Server != nil {
-			migrations["00001_posts.sql"] = storagetest.Migration("CREATE TABLE posts (at timestamptz);")
-		}
+		migrations := fstest.MapFS{}
 		p.Migrations = migrations
+		applyAsEarlierRelease(t, p, "00001_posts.sql", "CREATE TABLE posts (at timestamptz);")
 		at := time.Now().In(time.FixedZone("JST", 9*3600))
 		db, run, err := openWithEventLog(t, p)
 		require.NoError(t, err)
@@ -219,6 +249,7 @@ func TestProblems(t *testing.T) {
 		p := storagetest.Params(t.TempDir())
 		logger, text := storagetest.BufferLogger()
 		p.Migrations, p.Log = migrations, logger
+		applyAsEarlierRelease(t, p, "00001_a.sql", tables)
 		db, _, err := openWithEventLog(t, p)
 		require.NoError(t, err)
 		for _, problem := range db.Problems() {
@@ -226,15 +257,15 @@ func TestProblems(t *testing.T) {
 		}
 		return names, text.String()
 	}
-	names, log := named(fstest.MapFS{"00001_a.sql": storagetest.Migration(tables)})
+	names, log := named(fstest.MapFS{})
 	require.Equal(t, []string{"a.price", "a.at", "a.extra", "a.weight", "a.photo", "b.id", "relays."}, names)
 	require.Contains(t, log, `table=a column=price type=numeric effect="SQLite rounds it to about 15 digits" hint="declare it numeric in a migration with the line`)
 
-	names, _ = named(fstest.MapFS{"00001_a.sql": storagetest.Migration(tables), "postgres/00001_a.sql": storagetest.Migration("")})
+	names, _ = named(fstest.MapFS{"postgres/00001_a.sql": storagetest.Migration("")})
 	require.Equal(t, []string{"a.price", "a.at", "a.extra", "relays."}, names, "the server has types of its own")
 }
 
-func TestTypesThatOnlyPostgresHasAreRefused(t *testing.T) {
+func TestTypesThatSQLiteMishandlesAreRefused(t *testing.T) {
 	t.Parallel()
 	p := storagetest.Params(t.TempDir())
 	migrations := fstest.MapFS{"00001_a.sql": storagetest.Migration("CREATE TABLE a (name text);")}
@@ -247,15 +278,16 @@ func TestTypesThatOnlyPostgresHasAreRefused(t *testing.T) {
 	require.NoError(t, open())
 
 	migrations["00002_b.sql"] = storagetest.Migration("CREATE TABLE b (name text);")
-	migrations["00003_c.sql"] = storagetest.Migration(`CREATE TABLE c (id bigserial PRIMARY KEY, price NUMERIC(20, 2), tags text[], n numeric);
+	migrations["00003_c.sql"] = storagetest.Migration(`CREATE TABLE c (id bigserial PRIMARY KEY, price NUMERIC(20, 2), tags text[], n numeric,
+		made timestamp, seen DATETIME, day date, extra json, weight real);
 		ALTER TABLE a ADD COLUMN at timestamp with time zone`)
 	err := open()
 	require.ErrorContains(t, err, "00003_c.sql: column c.id has the type bigserial: SQLite does not fill it")
 	require.ErrorContains(t, err, `declare it bigserial PRIMARY KEY in a migration with the line "-- +holon portable"`)
-	for _, column := range []string{"c.price", "c.tags", "a.at"} {
+	for _, column := range []string{"c.price", "c.tags", "c.n", "c.made", "c.seen", "c.day", "c.extra", "a.at"} {
 		require.ErrorContains(t, err, "column "+column+" has")
 	}
-	require.NotContains(t, err.Error(), "c.n ")
+	require.NotContains(t, err.Error(), "c.weight")
 
 	migrations["00002_b.sql"] = storagetest.Migration("CREATE TABLE b (id bigint);") // it has not run either
 	migrations["00004_convert.sql"] = portableMigration(`ALTER TABLE c RENAME TO old; DROP TABLE old;

@@ -22,41 +22,40 @@ type foreignColumn struct {
 	typ               ColumnType
 }
 
-// isForeign reports whether only PostgreSQL has the type, and SQLite would mishandle it. SQLite does have a NUMERIC, but none with a
-// precision.
+// isForeign reports whether SQLite lacks the type, and would store other values in its column or compare them in another way.
 func (t ColumnType) isForeign() bool {
-	family := familyByType[t.Name]
-	return family == familySerial || family == familyTimestampTZ || family == familyDecimal && t.Size > 0 || t.Name == "jsonb" ||
+	return t.isPlainTime() || slices.Contains([]typeFamily{familySerial, familyDecimal, familyJSON}, familyByType[t.Name]) ||
 		strings.HasSuffix(t.Name, "]") || slices.Contains(foreignTypes, t.Name)
 }
 
-// needsEmulation reports whether the type has its behavior of PostgreSQL only in a migration with the directive.
-func (t ColumnType) needsEmulation() bool {
-	return slices.Contains([]typeFamily{familyTimestamp, familyDate, familyDecimal, familyJSON}, familyByType[t.Name])
+// isPlainTime reports whether the type is a time or a date that no migration with the directive has adapted. Outside a portable module,
+// SQLite's driver writes time.Time.String to such a column.
+func (t ColumnType) isPlainTime() bool {
+	return t.Name == "datetime" || slices.Contains([]typeFamily{familyTimestampTZ, familyTimestamp, familyDate}, familyByType[t.Name])
 }
 
-// CheckTypes refuses pending migrations that would leave a column with a type that only PostgreSQL has. Once the module is portable, it
-// also refuses those that SQLite has in another way, such as date, in a file without the directive.
+// CheckTypes refuses pending migrations that would leave a column with a type that SQLite mishandles. In a portable module, the time columns
+// of applied migrations count too, because the module writes and compares times in another form than their rows have.
 //
 // files must come from [RewriteForSQLite]. all has the names of the module's migrations in order, and pending those that have not run.
 //
 // A column does not count if a later one of them drops it. So a module that has converted its columns can still make a fresh database.
 func CheckTypes(files fs.FS, all, pending []string) error {
 	var columns []foreignColumn
-	var isPortable bool
 	for _, file := range all {
 		text, err := fs.ReadFile(files, file)
-		isPortable = isPortable || hasPortableDirective(string(text))
-		if !slices.Contains(pending, file) {
-			continue
-		}
-		if err != nil {
+		if err != nil && slices.Contains(pending, file) {
 			return err
 		}
 		for _, statement := range sqlscan.Statements(UpSection(string(text))) {
-			columns = append(afterRemovals(columns, statement), foreignColumnsOf(file, statement, isPortable)...)
+			columns = append(afterRemovals(columns, statement), foreignColumnsOf(file, statement)...)
 		}
 	}
+	isPortable := HasPortableMigration(files)
+	columns = slices.DeleteFunc(columns, func(c foreignColumn) bool {
+		hasTwoForms := isPortable && c.typ.isPlainTime()
+		return !hasTwoForms && !slices.Contains(pending, c.file)
+	})
 	var errs []error
 	for _, c := range columns {
 		effect, remedy := Column{Type: c.typ}.PortabilityProblem(true)
@@ -66,13 +65,13 @@ func CheckTypes(files fs.FS, all, pending []string) error {
 	if errs == nil {
 		return nil
 	}
-	return fmt.Errorf("%w\nIf such a file has run elsewhere, leave it as it is, and add a migration that replaces the column: "+
+	return fmt.Errorf("%w\nIf such a file has run anywhere, leave it as it is, and add a migration that replaces the column: "+
 		"docs/reference/column-types.md shows how", errors.Join(errs...))
 }
 
-func foreignColumnsOf(file, statement string, isPortable bool) (columns []foreignColumn) {
+func foreignColumnsOf(file, statement string) (columns []foreignColumn) {
 	for _, c := range declaredColumns(tokenize(statement)) {
-		if typ := ParseColumnType(c.typ.join(" ")); typ.isForeign() || isPortable && typ.needsEmulation() {
+		if typ := ParseColumnType(c.typ.join(" ")); typ.isForeign() {
 			columns = append(columns, foreignColumn{file, sqlscan.Name(c.table), sqlscan.Name(c.name), typ})
 		}
 	}

@@ -86,19 +86,22 @@ func (t *translator) addedColumn(ns nodes) {
 
 // declaredColumn reads the declaration of a column.
 func (t *translator) declaredColumn(table string, declaration nodes, isStrict bool) value {
-	typ, _ := declaration.From(1).Cut("CONSTRAINT", "PRIMARY", "NOT", "NULL", "UNIQUE", "CHECK", "DEFAULT", "COLLATE", "REFERENCES", "GENERATED", "AS")
-	declared := ParseColumnType(typ.Words())
-	if declaration.Has("AUTOINCREMENT") {
-		declared = ParseColumnType("bigint")
-	}
 	return value{
 		name:        declaration.NameAt(0),
 		origin:      table + "." + declaration.NameAt(0),
-		valueType:   declared.ofColumn(isStrict || t.module.HasPostgresMigrations),
+		valueType:   declaredType(declaration).ofColumn(isStrict || t.module.HasPostgresMigrations),
 		isChecked:   true,
 		isNeverNull: declaration.IndexOfPair("NOT", "NULL") >= 0 || declaration.Has("AUTOINCREMENT"),
 		isGenerated: declaration.Has("AS"),
 	}
+}
+
+func declaredType(declaration nodes) ColumnType {
+	if declaration.Has("AUTOINCREMENT") {
+		return ParseColumnType("bigint")
+	}
+	typ, _ := declaration.From(1).Cut("CONSTRAINT", "PRIMARY", "NOT", "NULL", "UNIQUE", "CHECK", "DEFAULT", "COLLATE", "REFERENCES", "GENERATED", "AS")
+	return ParseColumnType(typ.Words())
 }
 
 // constraints translates the expressions in one item of a table's definition, and returns its checks.

@@ -217,6 +217,20 @@ func storedForm(c value) string {
 	return fmt.Sprintf("%sstored(%s, '%s')", functionPrefix, sqlconn.QuoteName(c.name), c.valueType)
 }
 
+// holdsPlainInstants reports whether a column is declared as a time that no migration has adapted. A date is none: in UTC it could be
+// another day.
+func holdsPlainInstants(declaration nodes) bool {
+	typ := declaredType(declaration)
+	return typ.isPlainTime() && typ.family() != familyDate
+}
+
+// withoutDriversForm returns the SQL that converts a column's value to the stored form if it has that of time.Time.String. The module has
+// written such values before it became portable, and no argument would equal them. Other values are the module's own choice, and stay.
+func withoutDriversForm(column string) string {
+	const convert = `iif(%[1]s GLOB '????-??-?? ??:??:??* [+-]???? *', coalesce(%[2]sstored(%[1]s, 'timestamptz'), %[1]s), %[1]s)`
+	return fmt.Sprintf(convert, column, functionPrefix)
+}
+
 // convertRows reads a table once if its rows need no change.
 func (u *upgrade) convertRows(ctx context.Context, t storedTable) error {
 	isCurrent := []string{"1"}
@@ -229,6 +243,9 @@ func (u *upgrade) convertRows(ctx context.Context, t storedTable) error {
 		case c.isEnforced:
 			isCurrent = append(isCurrent, storedForm(c)+" IS +"+name+" COLLATE BINARY")
 			assignments = append(assignments, fmt.Sprintf("%s = coalesce(%s, %[1]s)", name, storedForm(c)))
+		case holdsPlainInstants(t.declarations[i]):
+			isCurrent = append(isCurrent, withoutDriversForm(name)+" IS +"+name)
+			assignments = append(assignments, name+" = "+withoutDriversForm(name))
 		case len(assignments) == 0: // any assignment makes SQLite compute the generated columns
 			assignments = append(assignments, name+" = "+name)
 		}

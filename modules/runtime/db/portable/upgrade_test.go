@@ -44,6 +44,20 @@ func TestApplyRules(t *testing.T) {
 	require.Equal(t, "-2", valueOf(t, db, "SELECT n FROM changes"), "the trigger is back, and rounds")
 }
 
+// Release 0.6 let a module become portable with such columns, which then have times in both forms.
+func TestApplyRulesConvertsTheDriversTimes(t *testing.T) {
+	t.Parallel()
+	db, plain := openFile(t, Module{}, "CREATE TABLE b (n integer)")
+	_, err := plain.ExecContext(t.Context(), `CREATE TABLE a (at timestamp UNIQUE, note text);
+		INSERT INTO a VALUES ('2026-01-31 21:00:00.5 +0900 JST m=+0.96', '2026-01-31 21:00:00 +0900 JST'),
+			('2026-01-31 13:00:00.000000Z', NULL), ('2026-01-31 14:00:00', NULL), (1769860800, NULL), (NULL, NULL)`)
+	require.NoError(t, err)
+	require.NoError(t, applyRules(t, plain))
+	require.Equal(t, "2026-01-31 12:00:00.500000Z,2026-01-31 13:00:00.000000Z,2026-01-31 14:00:00,1769860800",
+		valueOf(t, db, "SELECT group_concat(at) FROM a NOT INDEXED"))
+	require.Equal(t, "2026-01-31 21:00:00 +0900 JST", valueOf(t, db, "SELECT note FROM a WHERE note IS NOT NULL"))
+}
+
 func TestApplyRulesNamesTheRowsAndChangesNothing(t *testing.T) {
 	t.Parallel()
 	_, plain := openFile(t, Module{}, `

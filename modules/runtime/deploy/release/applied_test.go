@@ -115,3 +115,12 @@ func TestMigrationsThatAnEarlierHolonHasApplied(t *testing.T) {
 		require.Equal(t, refusedSecond, checkFee(n, feeWith(addVAT)))
 	})
 }
+
+func TestCheckNamesATypeThatSQLiteMishandles(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, "sqlite")
+	require.Empty(t, n.deploy("", feeWith()))
+	verdict, texts := (&feeNode{testNode: n}).verdict(true, feeWith(`ALTER TABLE receipts ADD paid datetime;`))
+	require.Equal(t, "refused fee:migrations", verdict)
+	require.Contains(t, texts, "column receipts.paid has the type datetime")
+}

@@ -64,10 +64,14 @@ func (engine bankEngine) now() string {
 
 // ledgerSchema has one balance, which starts at 0, and two empty tables. Only dated_entries depends on the transaction's time.
 func (engine bankEngine) ledgerSchema() string {
-	return `CREATE TABLE balances (id bigint PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0), changed timestamp);
+	timeType := "timestamp"
+	if engine == sqliteEngine {
+		timeType = "text"
+	}
+	return `CREATE TABLE balances (id bigint PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0), changed ` + timeType + `);
 		INSERT INTO balances (id, balance) VALUES (0, 0);
 		CREATE TABLE entries (event bigint);
-		CREATE TABLE dated_entries (event bigint, at timestamp DEFAULT ` + engine.now() + `);`
+		CREATE TABLE dated_entries (event bigint, at ` + timeType + ` DEFAULT ` + engine.now() + `);`
 }
 
 const (
