@@ -311,3 +311,24 @@ func TestMessagesReturnedAfterTheCommitAreLogged(t *testing.T) {
 		require.Equal(t, slog.LevelError, logged[0].level)
 	})
 }
+
+// Deduplicator would take the retry of a failed event for a duplicate, and drop it.
+func TestDeduplicatorIsRefused(t *testing.T) {
+	deduplicator := &middleware.Deduplicator{Repository: noKeys{}}
+	wrapped := func(next message.HandlerFunc) message.HandlerFunc { return deduplicator.Middleware(next) }
+	bubble(t, func(t *testing.T) {
+		h := newFixture(t)
+		h.build(t)
+		for _, m := range []message.HandlerMiddleware{deduplicator.Middleware, wrapped} {
+			p := h.consumerParams()
+			p.Middleware = []message.HandlerMiddleware{middleware.Recoverer, m}
+			_, err := delivery.NewConsumer(p)
+			require.ErrorContains(t, err, "remove watermill's Deduplicator")
+		}
+	})
+}
+
+// noKeys replaces the default repository of a Deduplicator, whose goroutine never ends.
+type noKeys struct{}
+
+func (noKeys) IsDuplicate(context.Context, string) (bool, error) { return false, nil }

@@ -54,9 +54,13 @@ type subscriberHandler struct {
 // newSubscriberHandler validates the handlers against the declaration of their subscriber.
 func newSubscriberHandler(c *Consumer, s contract.Subscriber, runner *jobs.Runner, handlers []Handler) (*subscriberHandler, error) {
 	cfg := c.cfg
+	middleware, err := buildMiddlewareChain(cfg.Middleware)
+	if err != nil {
+		return nil, err
+	}
 	h := &subscriberHandler{
 		cfg: cfg, subscriber: s, work: c.work, writer: c.writer, jobs: runner, byTopic: make(map[string]Handler, len(handlers)),
-		handlingTime: cfg.Metrics.HandlingTime(s.Name), middleware: buildMiddlewareChain(cfg.Middleware), detach: func() {},
+		handlingTime: cfg.Metrics.HandlingTime(s.Name), middleware: middleware, detach: func() {},
 	}
 	if cfg.Tracer != nil {
 		h.tracer = cfg.Tracer.Tracer(tracerName)

@@ -6,7 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
+	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,9 +31,9 @@ import (
 
 // buildMiddlewareChain wraps the innermost handler in the given middleware, with the first element outermost. It returns nil if there is no
 // middleware.
-func buildMiddlewareChain(middleware []message.HandlerMiddleware) message.HandlerFunc {
+func buildMiddlewareChain(middleware []message.HandlerMiddleware) (message.HandlerFunc, error) {
 	if len(middleware) == 0 {
-		return nil
+		return nil, nil
 	}
 	next := message.HandlerFunc(func(m *message.Message) ([]*message.Message, error) {
 		w, ok := m.Context().Value(middlewareCallKey{}).(*middlewareCall)
@@ -41,8 +44,25 @@ func buildMiddlewareChain(middleware []message.HandlerMiddleware) message.Handle
 	})
 	for _, m := range slices.Backward(middleware) {
 		next = m(next)
+		if isDeduplicator(next) {
+			return nil, errDeduplicator
+		}
 	}
-	return next
+	return next, nil
+}
+
+var errDeduplicator = errors.New("remove watermill's Deduplicator from the event middleware: it would drop the retry of a failed event, " +
+	"and holon already skips an event that was handled")
+
+// isDeduplicator recognizes the handler of watermill's Deduplicator by its source file. Its behavior does not tell it from a middleware
+// that gives an event up on purpose.
+func isDeduplicator(h message.HandlerFunc) bool {
+	f := runtime.FuncForPC(reflect.ValueOf(h).Pointer())
+	if f == nil {
+		return false
+	}
+	file, _ := f.FileLine(f.Entry())
+	return strings.HasSuffix(file, "/message/router/middleware/deduplicator.go")
 }
 
 type middlewareCallKey struct{}
