@@ -24,12 +24,14 @@ import (
 //
 // Events with the same key arrive in the order of their commits if each transaction changes or locks a common row before it publishes.
 //
+// The module's schema has the prefix in the environment variable HOLON_DATABASE_PREFIX. For another prefix, use [DatabasePrefix].
+//
 // The event has the tenant of ctx. PublishIn fails for a context from contract.ContextValue.All.
 func PublishIn(ctx context.Context, tx any, f contract.Fact) error {
-	return DatabasePrefix("").PublishIn(ctx, tx, f)
+	return DatabasePrefix(delivery.PrefixOfPublishIn()).PublishIn(ctx, tx, f)
 }
 
-// DatabasePrefix is the value of the setting database_prefix, which [PublishIn] cannot know without a node.
+// DatabasePrefix is the value of the setting database_prefix, for a program that does not set it in the environment.
 type DatabasePrefix string
 
 // PublishIn is like the function [PublishIn], for a program whose schemas have this prefix.
@@ -81,7 +83,8 @@ func stagingRemedy(err error, module, schema string) string {
 	var coded interface{ SQLState() string }
 	switch hasCode := errors.As(err, &coded); {
 	case hasCode && (coded.SQLState() == "42P01" || coded.SQLState() == "3F000"): // undefined_table, invalid_schema_name
-		return ": start module " + module + " once on this database; if it runs with database_prefix, use events.DatabasePrefix; if it was renamed, rebuild this program"
+		return ": start module " + module + " once on this database; if it runs with database_prefix, set " + delivery.PrefixVariable +
+			" here too; if it was renamed, rebuild this program"
 	case hasCode && coded.SQLState() == "42501": // insufficient_privilege
 		return ": grant this role USAGE on the schema " + schema + " and INSERT on its table holon_staged"
 	case strings.Contains(err.Error(), "there is no parameter $1"), strings.Contains(err.Error(), "expected 9 arguments, got 0"): // server, pgx

@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"log/slog"
+	"os"
 	"time"
 
 	"holon/transport/runtime/delivery/model"
@@ -19,6 +20,13 @@ const (
 	// the publisher's commit, and block the events behind it.
 	maxStagedKey = 2048
 )
+
+// PrefixVariable is the environment variable of the setting database_prefix.
+const PrefixVariable = "HOLON_DATABASE_PREFIX"
+
+// PrefixOfPublishIn returns the prefix of the schemas into which events.PublishIn inserts. Its process may run no node, and so has no
+// settings but its environment.
+func PrefixOfPublishIn() string { return os.Getenv(PrefixVariable) }
 
 // stagedEventMover moves staged events into a module's log, from where they are delivered like any others.
 //

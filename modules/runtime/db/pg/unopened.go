@@ -47,6 +47,12 @@ func (p unopened) Read(ctx context.Context, fn func(sqlconn.DBTX) error) error {
 	})
 }
 
+func (p unopened) HasTableInSchema(ctx context.Context, schema, table string) (found bool, err error) {
+	const query = `SELECT EXISTS (SELECT FROM pg_tables WHERE schemaname = $1 AND tablename = $2)`
+	err = p.withPool(p.schema.name, func(pool *sql.DB) error { return pool.QueryRowContext(ctx, query, schema, table).Scan(&found) })
+	return found, err
+}
+
 func (p unopened) Neighbors(ctx context.Context) (modules []string, err error) {
 	const selectSchemas = `SELECT nspname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relname = 'holon_store'
 		AND starts_with(nspname, $1) AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')`

@@ -44,6 +44,8 @@ func (s unopened) Read(_ context.Context, fn func(sqlconn.DBTX) error) error {
 	return withFile(s.Address(), s.file.path, s.file.module, func(db *sql.DB) error { return fn(db) })
 }
 
+func (unopened) HasTableInSchema(context.Context, string, string) (bool, error) { return false, nil }
+
 func (s unopened) Neighbors(context.Context) (modules []string, err error) {
 	entries, err := os.ReadDir(s.file.dir)
 	for _, e := range entries {

@@ -38,6 +38,7 @@ type Data interface {
 	Prefix() string
 	// HasTableSQL returns a query that reports whether the table $1 exists.
 	HasTableSQL() string
+	HasTableInSchema(ctx context.Context, schema, table string) (bool, error)
 	Neighbors(ctx context.Context) ([]string, error)
 	// QueryAllRows returns the one value of a query, from which no policy hides a row.
 	QueryAllRows(ctx context.Context, query string) (string, error)
@@ -109,6 +110,14 @@ func (u Unopened) Disconnect() {
 func (u Unopened) HasTable(ctx context.Context, db sqlconn.DBTX, table string) (found bool, err error) {
 	err = db.QueryRowContext(ctx, u.engine.HasTableSQL(), table).Scan(&found)
 	return found, err
+}
+
+// Address returns [Data.Address].
+func (u Unopened) Address() string { return u.engine.Address() }
+
+// HasTableInSchema reports whether the PostgreSQL database has a table in any given schema, even one that this node may not read.
+func (u Unopened) HasTableInSchema(ctx context.Context, schema, table string) (bool, error) {
+	return u.engine.HasTableInSchema(ctx, schema, table)
 }
 
 // Owner returns the name of the module that the data says it belongs to, or "" if no module has used it. db must come from Read.

@@ -123,6 +123,9 @@ func (p *storePlan) compare(ctx context.Context, accepted []string) error {
 	p.next = last.successor(p.own, findings, accepted)
 	p.next.FormerNames = p.formerNames(last)
 	p.changeTenants(last)
+	if err := checkPrefix(ctx, p); err != nil {
+		return err
+	}
 	if p.last == nil {
 		return nil
 	}

@@ -46,6 +46,11 @@ func newApplication(t *testing.T, prefix string) application {
 	t.Helper()
 	testenv.Slow(t)
 	t.Parallel()
+	return openApplication(t, prefix)
+}
+
+func openApplication(t *testing.T, prefix string) application {
+	t.Helper()
 	a := application{address: postgrestest.Database(t)}
 	a.params = databaseParams(t, "order", a.address)
 	a.params.Dir, a.params.Server.Prefix = t.TempDir(), prefix
@@ -137,6 +142,14 @@ func TestPublishInWithoutANode(t *testing.T) {
 	startRelay(t, a.params, side, wasStaged)
 	a.requireInOrder(t, side, 3)
 	a.await(t, `bool_and(convert_from(data, 'UTF8')::json ->> 'Key' = key) FROM "order".events`)
+}
+
+func TestPublishInTakesThePrefixOfItsEnvironment(t *testing.T) {
+	testenv.Slow(t)
+	t.Setenv("HOLON_DATABASE_PREFIX", "staging_")
+	a := openApplication(t, "staging_")
+	require.NoError(t, a.begin(t, sql.LevelDefault, wasStaged.Fact(part{"a", 1})).Commit())
+	a.await(t, `count(*) = 1 FROM staging_order.holon_staged`)
 }
 
 func TestPublishInRefusals(t *testing.T) {
