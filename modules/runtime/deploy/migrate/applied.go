@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
 
 	"holon/modules/runtime/db/portable"
@@ -117,6 +118,27 @@ func (folder Folder) Skipped(ctx context.Context) (skipped []SkippedFile, err er
 		skipped = append(skipped, SkippedFile{File: f, MayBeAlike: isTextDigest && !becamePortable})
 	}
 	return skipped, err
+}
+
+// Late returns the pending migrations that would run statements after a migration with a higher number. Only a module with a folder for
+// PostgreSQL has any, because [History.PendingMigrations] refuses them in another.
+func (folder Folder) Late(ctx context.Context, pending []Migration) (late []Migration, err error) {
+	u := folder.Data
+	if len(pending) == 0 || !HasPostgresFolder(u.migrations.ModuleFiles) {
+		return nil, nil
+	}
+	var applied []int64
+	err = u.Read(ctx, func(db sqlconn.DBTX) (err error) {
+		applied, err = u.AppliedVersions(ctx, db, goose.DefaultTablename)
+		return err
+	})
+	highest := slices.Max(append(applied, 0))
+	for _, m := range pending {
+		if migrationVersion(m.Name) < highest && len(sqlscan.Statements(m.up)) > 0 {
+			late = append(late, m)
+		}
+	}
+	return late, err
 }
 
 // readDigests returns the digests of the applied migrations of a module, by their numbers.

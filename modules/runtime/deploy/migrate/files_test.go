@@ -66,16 +66,13 @@ func TestMigrationOfAMergedBranch(t *testing.T) {
 		require.ErrorContains(t, err, "00005_theirs.sql has not run, but migration 9 has")
 		require.ErrorContains(t, err, "a number above 9")
 
-		// With a folder for the server, the same file runs.
+		// With a folder for the server, the same file runs. Package release refuses it, unless the operator accepts it.
 		p = withFiles(p, files)
 		both := p.Migrations.(fstest.MapFS)
 		for name, file := range maps.Clone(both) {
 			both["postgres/"+name] = file
 		}
-		log, text := storagetest.BufferLogger()
-		p.Log = log
 		requireBooks(t, p, "2:1 3:2")
-		require.Contains(t, text.String(), `higher number" version=5 after=9`)
 		if p.Server == nil {
 			both["00006_rebuild.sql"] = storagetest.Migration(rebuildAuthors)
 			both["postgres/00006_rebuild.sql"] = storagetest.Migration("")

@@ -25,7 +25,7 @@ type History struct {
 	// Versions is the table of the migrations that have run.
 	Versions database.Store
 	// AllowsOutOfOrder reports whether a migration may run after a migration with a higher number. This lets an author add a file
-	// later that was forgotten in the separate migrations folder for PostgreSQL.
+	// later that was forgotten in the separate migrations folder for PostgreSQL. Package release makes the operator accept that.
 	AllowsOutOfOrder func(*goose.Source) bool
 }
 
@@ -82,12 +82,8 @@ func CheckOrder(name string, dbVersion int64) error {
 
 // RunPendingMigrations calls run for each pending migration, with the migration's text. It adds the file name to an error.
 func (h History) RunPendingMigrations(ctx context.Context, db *sql.DB, log *slog.Logger, run func(m *goose.Source, text string) error) error {
-	pending, dbVersion, err := h.PendingMigrations(ctx, db)
+	pending, _, err := h.PendingMigrations(ctx, db)
 	for _, m := range pending {
-		if m.Version < dbVersion {
-			log.Warn("a migration runs after one with a higher number", "version", m.Version, "after", dbVersion, "of", h.Name,
-				"hint", "check that their order does not matter")
-		}
 		began := time.Now()
 		text, err := fs.ReadFile(h.Migrations, m.Path)
 		if err == nil {

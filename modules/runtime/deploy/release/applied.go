@@ -42,6 +42,19 @@ func compareApplied(ctx context.Context, p *storePlan) error {
 			p.findings = append(p.findings, f)
 		}
 	}
+	return reportLate(ctx, p)
+}
+
+// reportLate refuses the migrations that would run in another order on this data than on a fresh database.
+func reportLate(ctx context.Context, p *storePlan) error {
+	late, err := p.source.Migrations().Late(ctx, p.pending)
+	if err != nil {
+		return fmt.Errorf("read the applied migrations of module %s: %w", p.Module(), err)
+	}
+	for _, m := range late {
+		p.refuse(p.Module()+":"+m.Name, "If the file has run nowhere, give it a higher number than all that have run. "+
+			"Accept this if the order does not matter.", "the file would run after a migration with a higher number")
+	}
 	return nil
 }
 
