@@ -197,6 +197,38 @@ func faultsOfBytewiseList(files fs.FS, list string) (faults []string) {
 		if !slices.Contains(words, table) || hasColumn && !slices.Contains(words, column) {
 			faults = append(faults, fmt.Sprintf("no migration has %q: write TABLE.COLUMN as PostgreSQL names it, without quotes or commas", entry))
 		}
+		if name := migrationThatRenames(files, table, column); name != "" {
+			faults = append(faults, fmt.Sprintf("%s renames %q, so a fresh database would sort it by its own collation: list the new name instead",
+				name, entry))
+		}
 	}
 	return faults
+}
+
+// migrationThatRenames returns the migration that gives a table or its column another name, or "". column may be empty. The rename does
+// not count if a later statement may bring the old name back.
+func migrationThatRenames(files fs.FS, table, column string) (renaming string) {
+	for _, name := range SortedMigrations(files) {
+		text, _ := fs.ReadFile(files, name) // faultsOfFile reports an unreadable file
+		for _, statement := range sqlscan.Statements(portable.UpSection(string(text))) {
+			words := sqlscan.NestedWordsOf(statement)
+			mayDeclare := column == "" || slices.Contains(words, column) || words.Has("RENAME TO", "LIKE", "*")
+			switch {
+			case renames(words, table, column):
+				renaming = name
+			case words.Has("TABLE") && slices.Contains(words, table) && mayDeclare:
+				renaming = ""
+			}
+		}
+	}
+	return renaming
+}
+
+// renames reports whether a statement renames a table, or the given column of it.
+func renames(statement sqlscan.Words, table, column string) bool {
+	rest, isAlter := statement.Cut("ALTER TABLE")
+	_, altered, action := rest.Skip("IF EXISTS", "ONLY").CutName()
+	target, isRename := action.Cut("RENAME")
+	_, oldName, _ := target.Skip("COLUMN").CutName()
+	return isAlter && isRename && altered == table && (target.Begins("TO") || oldName == column)
 }

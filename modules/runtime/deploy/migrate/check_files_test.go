@@ -118,3 +118,24 @@ func TestAllFaultsAreNamedBeforeAnythingChanges(t *testing.T) {
 	}
 	require.NoDirExists(t, p.Dir)
 }
+
+// A renamed column keeps its collation, but would not get one in a fresh database.
+func TestBytewiseListFollowsRenames(t *testing.T) {
+	t.Parallel()
+	const renameColumn = "ALTER TABLE shelves RENAME COLUMN label TO title;"
+	for later, isStale := range map[string]bool{
+		renameColumn: true,
+		"ALTER TABLE IF EXISTS shelves RENAME TO racks;":                                   true,
+		renameColumn + "CREATE TABLE boxes (label text);":                                  true,
+		renameColumn + "ALTER TABLE shelves ADD label text;":                               false,
+		"ALTER TABLE shelves RENAME TO old; ALTER TABLE new RENAME TO shelves;":            false,
+		"ALTER TABLE shelves RENAME id TO number; ALTER TABLE boxes RENAME label TO name;": false,
+	} {
+		err := migrate.CheckFiles(folderWith(map[string]string{"00002_a.sql": "-- +goose Up\n" + later, "bytewise.txt": "shelves.label"}))
+		if isStale {
+			require.ErrorContains(t, err, `bytewise.txt: 00002_a.sql renames "shelves.label"`, later)
+		} else {
+			require.NoError(t, err, later)
+		}
+	}
+}
