@@ -46,6 +46,7 @@ func (p DatabasePrefix) PublishIn(ctx context.Context, tx any, f contract.Fact) 
 	if err != nil {
 		return err
 	}
+	f.Key = tenancy.ListedKey(f.Key) // the node adds the tenant
 	e := delivery.NewEvent(ctx, f, data)
 	schema := `"` + strings.ReplaceAll(string(p)+e.Module(), `"`, `""`) + `"`
 	// The statement reads nothing, so it cannot cause a serialization failure. Package eventlog creates and empties the table.

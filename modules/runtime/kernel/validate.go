@@ -12,6 +12,7 @@ import (
 	"holon/modules/internal/unchecked"
 	"holon/transport/contract"
 	"holon/transport/runtime/formats"
+	"holon/transport/runtime/tenancy"
 )
 
 // validateModules rejects declarations that are invalid or that contradict each other.
@@ -135,14 +136,24 @@ func validateEvents(all []Module) error {
 			if owner := t.Info().Module(); owner != m.Name {
 				errs = append(errs, fmt.Errorf("module %q declares topic %q, which belongs to module %q", m.Name, t.Info().Name, owner))
 			}
+			errs = append(errs, validateNameLength("topic", t.Info().Name))
 		}
 		for _, s := range m.Subscribers {
 			if len(s.Topics) == 0 {
 				errs = append(errs, fmt.Errorf("subscriber %q has no topics: give it a modules.On or modules.Job", s.Name))
 			}
+			errs = append(errs, validateNameLength("subscriber", s.Name))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// validateNameLength rejects a name that would leave no room for the longest key in an index.
+func validateNameLength(kind, name string) error {
+	if len(name) > tenancy.MaxNameBytes {
+		return fmt.Errorf("the name of %s %q has %d bytes: shorten it to %d", kind, name, len(name), tenancy.MaxNameBytes)
+	}
+	return nil
 }
 
 // validateBrokerTopics validates the topics that m sends to brokers (Public) and receives from brokers (Inbound). Each topic must be

@@ -20,7 +20,7 @@ import (
 type Flow[In any] struct {
 	// Name has the form "<module>.<purpose>" in snake_case. The module gets a topic and a subscriber of that name.
 	Name string
-	// Key identifies a run, as an order's ID does. It returns one line of up to 255 bytes.
+	// Key identifies a run, as an order's ID does. It returns any string but the empty one.
 	Key func(In) string
 	// Deadline is the time after its start at which a run is undone, unless it has reached a [Final] step. 0 means never.
 	Deadline time.Duration

@@ -146,6 +146,11 @@ func (a *Admin) List(ctx context.Context, f model.Filter) ([]model.Entry, error)
 	var all []model.Entry
 	for _, o := range a.outboxes {
 		entries, err := listDeliveries(ctx, o, f)
+		if ofInlet := tenancy.ForeignKey(f.Key); err == nil && len(entries) == 0 && ofInlet != f.Key {
+			other := f
+			other.Key = ofInlet
+			entries, err = listDeliveries(ctx, o, other)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("list events of %s: %w", o.module, err)
 		}

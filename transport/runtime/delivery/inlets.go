@@ -20,7 +20,7 @@ type Arrival struct {
 	// Inlet, Source and ID together identify the message, so that a duplicate can be skipped. A message without an ID always counts as
 	// new.
 	Inlet, Source, ID string
-	// Event is the event to publish. The caller sets its Topic, Key, Version, Trace, Cause and Data.
+	// Event is the event to publish. The caller sets its Topic, Version, Trace, Cause and Data, and its Key from tenancy.ForeignKey.
 	Event model.Event
 	// Attributes are the message's CloudEvents attributes, which a handler gets from [AttributesOf].
 	Attributes map[string]string
@@ -60,7 +60,7 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 		if t == nil {
 			return fmt.Errorf("publish %q: module %s has no such topic", e.Topic, o.module)
 		}
-		e.Key = a.Tenant.Key(tenancy.Sanitize(e.Key))
+		e.Key = a.Tenant.Key(tenancy.AsListed(e.Key))
 		e.Schema = t.info.Schema
 		e.Time = now
 		a.Subscribers = o.prepareDelivery(t, e)

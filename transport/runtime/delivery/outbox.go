@@ -252,6 +252,7 @@ func (o *Outbox) prepareStaged(e *model.Event) (subscribers []string) {
 	if o.tenant != "" {
 		e.Key = o.tenant.In(model.EnvelopeOf(e).Values).Key(tenancy.Sanitize(e.Key))
 	}
+	e.Key = tenancy.Repair(e.Key)
 	return o.prepareDelivery(o.topics[e.Topic], e)
 }
 
@@ -285,10 +286,14 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 	if err != nil {
 		return err
 	}
-	if f.Key, err = o.tenant.Key(ctx, f.Topic, f.Key); err != nil {
+	key, err := o.tenant.Key(ctx, f.Topic, f.Key)
+	if err != nil {
 		return err
 	}
-	t := model.Timer{Topic: f.Topic, Key: f.Key, Due: o.clock.dueTime(at).UTC().Truncate(time.Microsecond), Version: f.Version, Schema: f.Schema, Data: data}
+	if _, err := o.dropFormerTimer(ctx, f.Topic, f.Key); err != nil {
+		return err
+	}
+	t := model.Timer{Topic: f.Topic, Key: key, Due: o.clock.dueTime(at).UTC().Truncate(time.Microsecond), Version: f.Version, Schema: f.Schema, Data: data}
 	model.SetTimerEnvelope(&t, model.EnvelopeOfContext(ctx))
 	committed := func() { o.timers.wakeIfDueBeforeNextCheck(t.Due) }
 	if !tracedetail.Wanted(ctx) {
@@ -309,17 +314,33 @@ func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string
 	if !callctx.InTransaction(ctx) {
 		return false, fmt.Errorf("cancel %s: not inside a transaction: use the context that the write function was given", topic.Info().Name)
 	}
-	key, err := o.tenant.Key(ctx, topic.Info().Name, key)
+	name := topic.Info().Name
+	stored, err := o.tenant.Key(ctx, name, key)
 	if err != nil {
 		return false, err
 	}
-	return o.ports.Timers.DropTimer(ctx, topic.Info().Name, key)
+	hadFormer, err := o.dropFormerTimer(ctx, name, key)
+	if err != nil {
+		return false, err
+	}
+	existed, err := o.ports.Timers.DropTimer(ctx, name, stored)
+	return existed || hadFormer, err
+}
+
+// dropFormerTimer removes the timer that release 0.6 has stored under another form of an author's key, and reports whether it existed.
+func (o *Outbox) dropFormerTimer(ctx context.Context, topic, key string) (bool, error) {
+	former, differs := o.tenant.FormerKey(ctx, key)
+	if !differs || (o.ports.Shared && !tenancy.IsText(former)) {
+		return false, nil
+	}
+	return o.ports.Timers.DropTimer(ctx, topic, former)
 }
 
 // publishTimer publishes the event of a due timer.
 func (o *Outbox) publishTimer(ctx context.Context, timer model.Timer) error {
 	t := o.topics[timer.Topic]
-	e := &model.Event{Topic: timer.Topic, Key: timer.Key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Data: timer.Data}
+	key := tenancy.Repair(timer.Key)
+	e := &model.Event{Topic: timer.Topic, Key: key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Data: timer.Data}
 	model.SetEnvelope(e, model.EnvelopeOfTimer(&timer))
 	if o.stagesEvents {
 		return o.ports.Staging.Stage(ctx, e)
@@ -343,18 +364,13 @@ func (o *Outbox) validateAndEncode(ctx context.Context, f contract.Fact) ([]byte
 			return nil, err
 		}
 	}
-	f.Staged = f.Staged || o.stagesEvents
 	return EncodeFact(f)
 }
 
 // EncodeFact checks the key and the size of an event, and returns its JSON payload.
 func EncodeFact(f contract.Fact) ([]byte, error) {
-	switch {
-	case f.Key == "":
+	if f.Key == "" {
 		return nil, fmt.Errorf("publish %s: the event has no key", f.Topic)
-	case f.Staged && len(f.Key) > maxStagedKey:
-		return nil, status.New(status.TooLarge, "event_too_large", "the key of the event %s has %d bytes, but the limit is %d: use an ID as the key",
-			f.Topic, len(f.Key), maxStagedKey)
 	}
 	data, err := payload.Marshal(f.Event)
 	if err != nil {

@@ -16,9 +16,6 @@ const (
 	// looking when the pause exceeds maxStagedPause.
 	minStagedPause = 20 * time.Millisecond
 	maxStagedPause = 200 * time.Millisecond
-	// maxStagedKey limits the key of a staged event, in bytes. A key that is too long for the index of deliveries would fail only after
-	// the publisher's commit, and block the events behind it.
-	maxStagedKey = 2048
 )
 
 // PrefixVariable is the environment variable of the setting database_prefix.

@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"iter"
 	"strings"
-
-	"holon/transport/status"
 )
 
-// A stored key has three parts: the author's key, the tenant's ID, and the name of the context value. The name ends in notStringMark
-// unless the value is a JSON string. The key of a module without tenants, and that of work for no tenant, is the author's key alone.
+// A stored key has three parts: the author's key in its listed form, the tenant's ID, and the name of the context value. The name ends in
+// notStringMark unless the value is a JSON string. In a module without tenants, and for work of no tenant, it has only the first part.
 //
 // Separator stands between them. It is a noncharacter, which Unicode reserves for a program's internal use. Both engines store it in a text column.
 const (
@@ -22,6 +20,7 @@ const (
 // Key returns the key under which the work of ctx is stored. It fails if the module has tenants, and ctx is neither for one nor
 // explicitly for none. what names the work for that error.
 func (n Name) Key(ctx context.Context, what, key string) (string, error) {
+	key = listedIn(ctx, key)
 	if n == "" {
 		return key, nil
 	}
@@ -31,13 +30,11 @@ func (n Name) Key(ctx context.Context, what, key string) (string, error) {
 		return "", AllError(what)
 	case t.IsMissing() && !t.hasPlainKeys:
 		return "", n.missingError(what, noneRemedy)
-	case strings.Contains(key, Separator):
-		return "", status.New(status.Invalid, "", "the key of %s must not contain the noncharacter %U", what, separatorRune)
 	}
 	return t.Key(key), nil
 }
 
-// Key returns the key under which the work of t is stored. It returns key itself unless t is one tenant.
+// Key returns the key under which the work of t is stored. key is a listed form. It is returned unless t is one tenant.
 func (t Tenant) Key(key string) string {
 	switch {
 	case t.ID == "":
@@ -68,13 +65,18 @@ func PlainKey(stored string) string {
 // Sanitize is like [PlainKey], for a key that may come from outside the program. The result cannot pass for a part of a tenant's key.
 func Sanitize(key string) string { return strings.ReplaceAll(PlainKey(key), Separator, "\uFFFD") }
 
-// ByTenant groups stored keys by their tenants, in the order of their first keys. It yields the authors' keys.
+// ByTenant groups stored keys by their tenants, in the order of their first keys. It yields the authors' original keys, and leaves out
+// those that were shortened.
 func ByTenant(stored []string) iter.Seq2[Tenant, []string] {
 	return func(yield func(Tenant, []string) bool) {
 		var tenants []Tenant
 		keys := make(map[Tenant][]string)
 		for _, s := range stored {
-			key, t := Split(s)
+			listed, t := Split(s)
+			key, isKnown := OriginalKey(listed)
+			if !isKnown {
+				continue
+			}
 			if keys[t] == nil {
 				tenants = append(tenants, t)
 			}
@@ -91,8 +93,9 @@ func ByTenant(stored []string) iter.Seq2[Tenant, []string] {
 // Pattern selects stored keys for an operator. The zero value selects all.
 type Pattern string
 
-// PatternOf returns the pattern for an author's key and a tenant's ID. Either may be empty, and then matches any.
+// PatternOf returns the pattern for a key, original or listed, and a tenant's ID. Either may be empty, and then matches any.
 func PatternOf(key, id string) Pattern {
+	key = AsListed(key)
 	if id == "" {
 		return Pattern(key)
 	}

@@ -14,6 +14,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/transport/runtime/tenancy"
 )
 
 func newEventsDueCommand(e program.CommandEnvironment) *cobra.Command {
@@ -43,6 +44,9 @@ func newEventsDueCommand(e program.CommandEnvironment) *cobra.Command {
 			if now || cancel {
 				var done admin.Timer
 				req := admin.TimerRequest{Topic: args[0], Key: args[1], Owner: owner, Cancel: cancel}
+				if !tenancy.IsText(req.Key) { // JSON cannot hold it
+					req.Key = tenancy.ListedKey(req.Key)
+				}
 				if err := n.Post(c.Context(), "/events/due", req, &done); err != nil {
 					return err
 				}

@@ -16,6 +16,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/storage/steps"
+	"holon/transport/runtime/tenancy"
 )
 
 // flowsCommand holds the flags of the subcommands of "holon flows".
@@ -190,7 +191,7 @@ func (f *flowsCommand) show(c *cobra.Command, args []string) error {
 func (f *flowsCommand) change(c *cobra.Command, args []string) error {
 	req := admin.FlowChangeRequest{Flow: args[0], Owner: f.owner, All: f.allParked}
 	if len(args) > 1 {
-		req.Key = args[1]
+		req.Key = tenancy.AsListed(args[1]) // JSON cannot hold every key
 	}
 	if req.Key == "" && c.Name() == "restart" {
 		return exit.UsageError(c, "give the KEY of a run")

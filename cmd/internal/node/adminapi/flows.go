@@ -100,7 +100,7 @@ func (h *FlowHandler) applyChange(ctx context.Context, verb string, req admin.Fl
 
 // storedKey returns the stored key of the run that an operator has named.
 func (h *FlowHandler) storedKey(ctx context.Context, flow, key string, owner admin.Owner) (string, error) {
-	return resolveKey("run", key, owner, func(pattern tenancy.Pattern, limit int) ([]string, error) {
+	return resolveKey("run", tenancy.AsListed(key), owner, func(pattern tenancy.Pattern, limit int) ([]string, error) {
 		return h.FlowAdmin().StoredKeys(ctx, flow, pattern, limit)
 	})
 }

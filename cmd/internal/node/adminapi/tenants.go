@@ -23,7 +23,7 @@ func resolveKey(what, key string, owner admin.Owner, find keyFinder) (string, er
 	case owner.NoTenant && owner.Tenant != "":
 		return "", status.New(status.Invalid, "", `give either "tenant" or "no_tenant"`)
 	case owner.NoTenant || key == "": // as a pattern, the empty key would match all
-		return key, nil
+		return tenancy.AsListed(key), nil
 	}
 	found, err := find(tenancy.PatternOf(key, owner.Tenant), maxNamedTenants+1)
 	switch {

@@ -16,6 +16,7 @@ import (
 	"holon/modules/runtime/db/portable"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/sqlconn"
+	"holon/transport/runtime/tenancy"
 )
 
 // tableReader reads all rows of a table from either engine, converts them, and computes their checksum. It implements
@@ -93,8 +94,8 @@ func (r *tableReader) convertRow() (copyable bool) {
 	copyable = true
 	for i, c := range r.table.columns {
 		v, err := c.normalize(r.row[i])
-		if text, isText := v.(string); isText && c.name == r.table.declared.ErrorColumn {
-			v = sanitizeText(text)
+		if text, isText := v.(string); isText {
+			v = r.table.repairText(c, text)
 		}
 		if err == nil {
 			r.row[i] = v
@@ -111,6 +112,18 @@ func (r *tableReader) convertRow() (copyable bool) {
 		}
 	}
 	return copyable
+}
+
+// repairText returns a form that PostgreSQL accepts, for a text that an earlier release has stored in one of holon's own columns.
+func (t *table) repairText(c column, text string) string {
+	switch {
+	case c.name == t.declared.ErrorColumn:
+		return sanitizeText(text)
+	case slices.Contains(t.declared.KeyColumns, c.name):
+		return tenancy.Repair(text)
+	default:
+		return text
+	}
 }
 
 // describeRow identifies the current row for an error message, by its primary key or else by its position.

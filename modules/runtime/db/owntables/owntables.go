@@ -62,6 +62,8 @@ type Table struct {
 	// ErrorColumn holds an error's text, in which earlier releases have stored arbitrary bytes. Only people read the text, so a copy may
 	// replace the bytes that PostgreSQL rejects.
 	ErrorColumn string
+	// KeyColumns hold stored keys, which a copy passes through tenancy.Repair.
+	KeyColumns []string
 	// Sequence and Derived exist only on PostgreSQL. Both may be nil.
 	Sequence *Sequence
 	Derived  *DerivedColumn

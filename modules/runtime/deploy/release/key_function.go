@@ -11,6 +11,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/runtime/encoding/payload"
 	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/tenancy"
 )
 
 // keyDeclaration describes a function that returns the key of a run. Its JSON is stored, so only add fields.
@@ -129,7 +130,12 @@ func (k keyFunction) newKey(data []byte, storedKey string) (key string, isKnown 
 // keeps reports whether a stored value still gets its key.
 func (k keyFunction) keeps(data []byte, storedKey string) bool {
 	key, isKnown := k.newKey(data, storedKey)
-	return isKnown && key == storedKey
+	return isKnown && isStoredAs(key, storedKey)
+}
+
+// isStoredAs reports whether an author's key is stored as storedKey, which has no tenant. Release 0.6 has stored every key as it was.
+func isStoredAs(key, storedKey string) bool {
+	return key == storedKey || tenancy.ListedKey(key) == storedKey
 }
 
 // zeroMember matches the end of a JSON member whose value is zero, and toNonzero gives it another value.
@@ -212,18 +218,20 @@ func (k keyFunction) converted(data []byte) []byte {
 // another type. One field at a time also gets the key itself, or a member of the related value, in case their names differ.
 func (k keyFunction) canReturn(key string, related []byte) bool {
 	returnsKeyWith := func(override any) bool {
-		return key == keyOf(k.topic, nil, func(_ []byte, to any) error {
+		returned := keyOf(k.topic, nil, func(_ []byte, to any) error {
 			eventMaker{isFlat: true}.fill(reflect.ValueOf(to).Elem(), "", madeUpDepth)
 			data, err := json.Marshal(override)
 			_ = json.Unmarshal(related, to) // it skips a field of another type
 			_ = json.Unmarshal(data, to)
 			return err
 		})
+		return isStoredAs(returned, key)
 	}
 	if returnsKeyWith(struct{}{}) {
 		return true
 	}
-	values := []any{key, json.Number(key), json.RawMessage(related)}
+	original, _ := tenancy.OriginalKey(key)
+	values := []any{original, json.Number(key), json.RawMessage(related)}
 	var members map[string]json.RawMessage
 	_ = json.Unmarshal(related, &members) // it need not be an object
 	for _, member := range members {

@@ -228,6 +228,9 @@ func newTimerKeys(ctx context.Context, timers storedwork.Kind, data storedwork.D
 	err = timers.Describe(ctx, data, s, func(timer storedwork.Payload) {
 		plainKey, owner := tenancy.Split(timer.Key)
 		newKey, isKnown := key.newKey(timer.Data, plainKey)
+		if newKey != plainKey {
+			newKey = tenancy.ListedKey(newKey)
+		}
 		newKey = owner.Key(newKey)
 		if !isKnown {
 			keys.unknown++

@@ -12,8 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"holon/configs"
 	"holon/modules/broker"
@@ -23,6 +21,7 @@ import (
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/encoding/payload"
 	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/tenancy"
 )
 
 // topicDecoder decodes the payload of a topic's events. Every contract.Topic[T] implements it, whatever T is.
@@ -96,9 +95,9 @@ func (c *messageConverter) convert(m broker.Message) (*delivery.Arrival, error) 
 	}
 	err = c.suggestAdapter(m, err)
 	// The suffix "#bad" keeps the ID apart from the IDs of valid messages. The corrected message is then not mistaken for a duplicate.
-	a.Inlet, a.ID, a.Reason = a.Inlet+"#bad", cmp.Or(a.ID, storableText(m.ID)), err.Error()
+	a.Inlet, a.ID, a.Reason = a.Inlet+"#bad", cmp.Or(a.ID, tenancy.ForeignText(m.ID)), err.Error()
 	// Messages without a key get a common one, so that a retry converts them in the order of their arrival.
-	a.Event.Key = cmp.Or(storableText(broker.Event{Attributes: a.Attributes}.Key()), "inlet."+c.inlet.Name)
+	a.Event.Key = cmp.Or(tenancy.ForeignKey(broker.Event{Attributes: a.Attributes}.Key()), "inlet."+c.inlet.Name)
 	a.Attributes, a.Event.Data = nil, encodeParkedMessage(c.inlet.Name, m)
 	return a, err
 }
@@ -134,9 +133,12 @@ func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter
 	if isIgnored && adaptErr == nil {
 		return nil, nil
 	}
-	a := &delivery.Arrival{Inlet: c.inlet.Name, Source: storableText(e.Attributes["source"]), ID: storableText(c.idOf(m, e)), Attributes: e.Attributes}
+	a := &delivery.Arrival{
+		Inlet: c.inlet.Name, Source: tenancy.ForeignText(e.Attributes["source"]), ID: tenancy.ForeignText(c.idOf(m, e)), Attributes: e.Attributes,
+	}
 	a.Event = model.Event{
-		Topic: cmp.Or(topic, c.fallbackTopic), Key: storableText(cmp.Or(e.Key(), e.ID())), Trace: e.Attributes["traceparent"], Cause: describeOrigin(a),
+		Topic: cmp.Or(topic, c.fallbackTopic), Key: tenancy.ForeignKey(cmp.Or(e.Key(), e.ID())),
+		Trace: e.Attributes["traceparent"], Cause: describeOrigin(a),
 	}
 	// Only a CloudEvent's source helps to recognise duplicates, but a handler gets any source.
 	a.Attributes["source"] = cmp.Or(e.Attributes["source"], m.Attributes["source"])
@@ -165,7 +167,7 @@ func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter
 		return a, err
 	}
 	a.Tenant = tenant
-	a.Event.Key, a.Event.Version = cmp.Or(storableText(fact.Key), a.Event.Key), fact.Version
+	a.Event.Key, a.Event.Version = cmp.Or(tenancy.ForeignKey(fact.Key), a.Event.Key), fact.Version
 	if c.tombstones != nil && m.Key != "" {
 		isTombstoneEvent := e.Type() == tombstoneType && hasNoData(e)
 		isTombstone := wasTombstone || isTombstoneEvent
@@ -251,28 +253,4 @@ func describeOrigin(a *delivery.Arrival) string {
 	default:
 		return prefix + ": id " + strconv.Quote(a.ID) + " from " + strconv.Quote(a.Source)
 	}
-}
-
-const (
-	// maxTextBytes limits the length of IDs, sources and keys, because an index entry in PostgreSQL holds at most 2,704 bytes.
-	maxTextBytes = 512
-	// digestSeparator is used to encode a string that cannot be stored unchanged. The stored form is the string's first
-	// digestPrefixBytes bytes, this separator, and the string's SHA-256 digest.
-	digestSeparator   = "~sha256:"
-	digestPrefixBytes = 64
-)
-
-// storableText returns a form of text that SQLite and PostgreSQL accept and that is safe to print. Different inputs give different
-// results.
-func storableText(text string) string {
-	if len(text) <= maxTextBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl) && !strings.Contains(text, digestSeparator) {
-		return text
-	}
-	prefix := strings.Map(func(r rune) rune {
-		if r == utf8.RuneError || unicode.IsControl(r) {
-			return '?'
-		}
-		return r
-	}, text[:min(len(text), digestPrefixBytes)])
-	return fmt.Sprintf("%s%s%x", prefix, digestSeparator, sha256.Sum256([]byte(text)))
 }

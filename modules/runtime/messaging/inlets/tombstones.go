@@ -14,6 +14,7 @@ import (
 
 	"holon/modules/broker"
 	"holon/transport/contract"
+	"holon/transport/runtime/tenancy"
 )
 
 const (
@@ -71,13 +72,13 @@ func (k *tombstoneKeys) expectOn(topic string) {
 // eventKey returns the event key of a tombstone. For a row it returns ownKey, and makes sure that the row's tombstone gets it too. A
 // tombstone also keeps ownKey if the program has chosen that instead of the record key.
 func (k *tombstoneKeys) eventKey(recordKey, ownKey string, isTombstone bool) string {
-	key, isRemembered := k.remembered.Get(storableText(recordKey))
+	key, isRemembered := k.remembered.Get(tenancy.ForeignKey(recordKey))
 	if !isRemembered {
-		key = storableText(k.derive(recordKey))
+		key = tenancy.ForeignKey(k.derive(recordKey))
 	}
-	if key != ownKey && (!isTombstone || ownKey != storableText(defaultEventKey(recordKey))) {
+	if key != ownKey && (!isTombstone || ownKey != tenancy.ForeignKey(defaultEventKey(recordKey))) {
 		key = ownKey
-		k.remembered.Add(storableText(recordKey), key)
+		k.remembered.Add(tenancy.ForeignKey(recordKey), key)
 	}
 	if k.areExpected.Load() && k.remembered.Len() > 0 {
 		k.warned.Do(func() {

@@ -10,18 +10,19 @@ import (
 func Tables() []owntables.Component { return []owntables.Component{logTables, inletTables} }
 
 var logTables = owntables.Component{Migrations: "eventlog", Tables: []owntables.Table{
-	{Name: "events", Engines: owntables.Both, Copy: owntables.CopyRows},
+	{Name: "events", Engines: owntables.Both, Copy: owntables.CopyRows, KeyColumns: []string{"key"}},
 	{
 		Name: "deliveries", Engines: owntables.Both, Copy: owntables.CopyRows,
 		ErrorColumn: "reason",
+		KeyColumns:  []string{"key"},
 		Sequence:    &owntables.Sequence{Name: "delivery_ids", Column: "id"},
 		// The shard divides the deliveries among the nodes.
 		Derived: &owntables.DerivedColumn{Name: "shard", From: "key", Compute: func(key string) any { return model.ShardOf(key) }},
 	},
 	{Name: "forgotten", Engines: owntables.Both, Copy: owntables.CopyRows},
 	{Name: "dropped", Engines: owntables.Both, Copy: owntables.CopyRows},
-	{Name: "timers", Engines: owntables.Both, Copy: owntables.CopyRows},
-	{Name: "inbox", Engines: owntables.Both, Copy: owntables.CopyRows},
+	{Name: "timers", Engines: owntables.Both, Copy: owntables.CopyRows, KeyColumns: []string{"key"}},
+	{Name: "inbox", Engines: owntables.Both, Copy: owntables.CopyRows, KeyColumns: []string{"key"}},
 	{Name: "listening", Engines: owntables.Both, Copy: owntables.CopyRows},
 	{Name: "caught_up", Engines: owntables.Both, Copy: owntables.CopyRows},
 	{Name: "resumed", Engines: owntables.Both, Copy: owntables.CopyRows},

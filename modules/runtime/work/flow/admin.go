@@ -25,9 +25,12 @@ func (a Admin) List(ctx context.Context, flow, key string, only Status, limit in
 		return nil, status.New(status.Invalid, "", "unknown status %q: use one of %v, or %s", only, listedStatuses, failing)
 	}
 	all := []State{}
+	if !tenancy.IsText(key) {
+		return all, nil
+	}
 	for _, u := range a.owners(flow) {
 		s := u.store
-		found, err := findListed(ctx, s.table, oneLine(s.storedName(flow)), oneLine(key), only, limit)
+		found, err := findListed(ctx, s.table, oneLine(s.storedName(flow)), key, only, limit)
 		if err != nil {
 			return nil, err
 		}
@@ -92,7 +95,7 @@ type StepValues struct{ Args, Result json.RawMessage }
 // stored keys are those of the author.
 func (a Admin) StoredKeys(ctx context.Context, flow string, pattern tenancy.Pattern, limit int) (keys []string, err error) {
 	upkeep, err := a.ownerOf(flow, false)
-	if err != nil || upkeep.store.p.DB.Tenant() == "" || oneLine(string(pattern)) != string(pattern) {
+	if err != nil || upkeep.store.p.DB.Tenant() == "" || !tenancy.IsText(string(pattern)) {
 		return nil, err
 	}
 	s := upkeep.store

@@ -27,9 +27,8 @@ import (
 
 const (
 	defaultKeep = 7 * 24 * time.Hour
-	// maxKeyBytes limits the key of a run, and maxSteps its steps. maxSteps also limits the events of a topic that wait for one run.
-	maxKeyBytes = 255
-	maxSteps    = 1000
+	// maxSteps limits the steps of a run, and the events of a topic that wait for one run.
+	maxSteps = 1000
 )
 
 // Definition is a steps.Flow without its type of input. Signals are the topics that Body may wait for.
@@ -129,17 +128,15 @@ func (s *Store) stampOf(f *Definition) stamp { return stamp{f.Version, s.p.Relea
 // gracePeriod is how long a job waits at least for code that should have returned.
 func (s *Store) gracePeriod() time.Duration { return max(s.p.Delivery.Timeout/3, time.Second) }
 
-// validKey returns key, or "" if no run can have it. key may be a stored one.
-func validKey(key string) string {
-	if len(tenancy.PlainKey(key)) > maxKeyBytes || key != oneLine(key) {
-		return ""
-	}
-	return key
-}
-
 // storedKey returns the key of a row, for the key that the module's code has given with ctx.
 func (s *Store) storedKey(ctx context.Context, flow, key string) (string, error) {
-	return s.p.DB.Tenant().Key(ctx, "a run of "+flow, key)
+	name := s.p.DB.Tenant()
+	if former, differs := name.FormerKey(ctx, key); differs && former == oneLine(former) { // release 0.6 has refused the others
+		if _, _, err := s.table.get(ctx, s.storedName(flow), former); !errors.Is(err, sql.ErrNoRows) {
+			return former, err
+		}
+	}
+	return name.Key(ctx, "a run of "+flow, key)
 }
 
 // keyOfWake is like storedKey, for the event of a flow's job. Such an event may be from before the module had tenants.
@@ -158,8 +155,8 @@ func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline
 		return false, fmt.Errorf("start %s: module %s does not declare it with modules.Flow", flow, s.p.DB.Module())
 	case !callctx.InTransaction(ctx):
 		return false, fmt.Errorf("start %s: not inside a transaction: use the context that storage.Transact passes to its function", flow)
-	case validKey(key) == "":
-		return false, status.New(status.Invalid, "", "the key of a run of %s must be one line of 1 to %d bytes, not %.300q", flow, maxKeyBytes, key)
+	case key == "":
+		return false, status.New(status.Invalid, "", "the key of a run of %s must not be empty", flow)
 	}
 	if key, err = s.storedKey(ctx, flow, key); err != nil {
 		return false, err
@@ -209,7 +206,7 @@ func (s *Store) begin(ctx context.Context, f *Definition, r *record, input json.
 // Signal keeps an event for a run that is open or has yet to start, in the transaction of ctx.
 func (s *Store) Signal(ctx context.Context, flow, key, topic string, payload any) error {
 	data, err := encode(payload)
-	if err != nil || validKey(key) == "" {
+	if err != nil || key == "" {
 		return err
 	}
 	if key, err = s.storedKey(ctx, flow, key); err != nil {
@@ -352,7 +349,7 @@ func resultOf(r *record, to any) error {
 
 // read returns the row of a started run by its stored key, if the context values of ctx may see it.
 func (s *Store) read(ctx context.Context, flow, key string) (*record, error) {
-	r, _, err := s.table.get(ctx, s.storedName(flow), validKey(key))
+	r, _, err := s.table.get(ctx, s.storedName(flow), key)
 	if errors.Is(err, sql.ErrNoRows) || r.status == unstarted {
 		return nil, errNoRun(flow, key)
 	}
@@ -394,7 +391,7 @@ func (s *Store) createOrChange(ctx context.Context, flow, key string, edit editF
 // change locks the row with a stored key, and calls edit. If edit has changed the row, change saves it and wakes the run.
 func (s *Store) change(ctx context.Context, flow, key string, edit editFunc) error {
 	err := s.table.transact(ctx, func(ctx context.Context) error {
-		r, err := s.table.lock(ctx, s.storedName(flow), validKey(key))
+		r, err := s.table.lock(ctx, s.storedName(flow), key)
 		if err != nil {
 			return err
 		}
@@ -429,6 +426,7 @@ func (s *Store) wake(ctx context.Context, flow string, r *record, at time.Time) 
 			ctx = cmp.Or(owner, name.None()).With(ctx)
 		}
 	}
+	ctx = tenancy.WithListedKeys(ctx)
 	event := Topic(flow).Fact(Wake{key})
 	switch {
 	case r.status.isActive() && at.IsZero():

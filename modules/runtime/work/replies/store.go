@@ -24,6 +24,7 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
 )
@@ -153,7 +154,7 @@ func (s *Store) put(ctx context.Context, subject, operation string, once contrac
 	if r.eventTime != 0 {
 		createdAt = now.Add(jobTTL - TTL) // a row lasts longer by being postdated
 	}
-	args := []any{subject, operation, once.Key, fingerprint, string(hashes.AppendTrailer(encoded)), createdAt.UnixMicro()}
+	args := []any{subject, operation, tenancy.ListedKey(once.Key), fingerprint, string(hashes.AppendTrailer(encoded)), createdAt.UnixMicro()}
 	if s.hasHashes {
 		args = append(args, hashes.Column(createdAt.UnixMicro()))
 	}
@@ -175,7 +176,8 @@ func (s *Store) put(ctx context.Context, subject, operation string, once contrac
 func (s *Store) freeSubject(ctx context.Context, r request, subject, operation, key string) (string, error) {
 	find := s.newRowFinder(operation, key, func(args ...any) *sql.Row { return moduledb.SQL(s.db).QueryRowContext(ctx, s.findSQL, args...) })
 	_, err := s.beforeTenants().findReply(ctx, r, find)
-	if errors.Is(err, sql.ErrNoRows) && !r.isOfUser { // a user has one subject, so the insert finds an earlier reply
+	insertFindsReply := r.isOfUser && tenancy.IsText(key) // a user has one subject
+	if errors.Is(err, sql.ErrNoRows) && !insertFindsReply {
 		_, subject, err = r.findOwnReply(subject, find)
 	}
 	if errors.Is(err, sql.ErrNoRows) {
@@ -187,7 +189,14 @@ func (s *Store) freeSubject(ctx context.Context, r request, subject, operation, 
 // newRowFinder returns a rowFinder for a key. query runs findSQL with its arguments.
 func (s *Store) newRowFinder(operation, key string, query func(args ...any) *sql.Row) rowFinder {
 	return func(subject string) (storedReply, error) {
-		return scanReply(query(subject, operation, key, s.now().Add(-TTL).UnixMicro()))
+		expiredBefore := s.now().Add(-TTL).UnixMicro()
+		listed := tenancy.ListedKey(key)
+		row, err := scanReply(query(subject, operation, listed, expiredBefore))
+		isOnlyForSQLite := !tenancy.IsText(key) && !s.db.Shared()
+		if errors.Is(err, sql.ErrNoRows) && isOnlyForSQLite { // release 0.6 has stored the key as it was
+			return scanReply(query(subject, operation, key, expiredBefore))
+		}
+		return row, err
 	}
 }
 

@@ -25,6 +25,7 @@ import (
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/delivery/reconcile"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/tracedetail"
 	"holon/transport/status"
 )
@@ -379,7 +380,7 @@ func (h *subscriberHandler) receiptFor(e *model.Event, replay string) model.Rece
 		// Not for a subscriber that forgets: a restore undoes the timer's first effect, so it needs the second.
 		r.Timer = model.EnvelopeOf(e).SourceID
 	case !strings.HasPrefix(replay, reconcile.CurrentStatePrefix):
-		r.Key = e.Key
+		r.Key = tenancy.Repair(e.Key) // the publisher may run release 0.6
 	}
 	return r
 }

@@ -163,7 +163,7 @@ func ToMessage(e *Event, replayID string) *message.Message {
 	meta[AttrID] = e.ID
 	meta[attrSource] = sourcePrefix + e.Module()
 	meta[AttrType] = e.Topic
-	meta[attrSubject] = e.Key
+	meta[attrSubject] = tenancy.Repair(e.Key)
 	meta[attrTime] = e.Time.Format(time.RFC3339Nano)
 	meta[attrSpec] = specVersion
 	meta[attrContentType] = contentType

@@ -279,8 +279,19 @@ func (r *Reconciler) correctKeys(ctx context.Context, readGaps gapReader) (int, 
 			return 0, err
 		}
 	}
+	r.reportShortenedKeys(ctx, keys)
 	_, err = r.request(ctx, model.ReconcileRequest{Gaps: gaps, DeleteReceipts: keys})
 	return len(keys), err
+}
+
+// reportShortenedKeys logs the keys that cannot be corrected, because neither module would recognize what is left of them.
+func (r *Reconciler) reportShortenedKeys(ctx context.Context, keys []string) {
+	for _, stored := range keys {
+		if key, isKnown := tenancy.OriginalKey(tenancy.PlainKey(stored)); !isKnown {
+			r.Log.ErrorContext(ctx, "a subscriber has handled events that the log has lost, and their key is too long to be corrected",
+				tenancy.LogAttrs(stored, "subscriber", r.Subscriber, "key", key, "hint", "correct the subscriber's data for this key by hand")...)
+		}
+	}
 }
 
 // sendCurrentState sends the subscriber the current state of some keys of a tenant, in the form of events. All these events get the
@@ -299,7 +310,8 @@ func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, tenan
 				return fmt.Errorf("encode %s: %w", f.Topic, err)
 			}
 			e := &model.Event{
-				ID: cmp.Or(eventID, uuid.Nil().String()), Topic: f.Topic, Key: tenant.Key(f.Key), Version: f.Version, Schema: f.Schema, Time: time.Now().UTC(), Data: data,
+				ID: cmp.Or(eventID, uuid.Nil().String()), Topic: f.Topic, Key: tenant.Key(tenancy.ListedKey(f.Key)),
+				Version: f.Version, Schema: f.Schema, Time: time.Now().UTC(), Data: data,
 			}
 			model.SetEnvelope(e, model.Envelope{Values: tenant.AddTo("")})
 			deliveries[i] = model.Delivery{Replay: CurrentStatePrefix + uuid.NewV7().String(), Event: e}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/tenancy"
 )
 
 // maxQueued limits how many of one subscriber's deliveries are kept in memory. The rest wait in the log. A retrying event normally
@@ -154,6 +155,7 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	if i := slices.IndexFunc(q.groups, func(g *sendGroup) bool { return g.topic != "" && g.topic == delivery.Topic }); i >= 0 {
 		group = q.groups[i]
 	}
+	delivery.Key = tenancy.Repair(delivery.Key) // a new event must not overtake one that release 0.6 has stored
 	d := &queuedDelivery{Delivery: delivery, subqueue: group.subqueueOf(q.tenantOf(delivery.Key)), snoozed: model.PauseOf(&delivery) > 0}
 	// Only the log needs these texts, which would cost memory.
 	d.Topic = ""
