@@ -380,6 +380,8 @@ type Timer struct {
 	Key    string    `json:"key"`
 	Tenant string    `json:"tenant,omitempty"`
 	Due    time.Time `json:"due"`
+	// Reason says why the timer could not fire at its last attempt. Due is then the time of the next one.
+	Reason string `json:"reason,omitempty"`
 }
 
 // NewTimer returns the timer with a stored key.

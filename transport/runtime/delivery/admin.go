@@ -154,7 +154,7 @@ func (a *Admin) List(ctx context.Context, f model.Filter) ([]model.Entry, error)
 		if err != nil {
 			return nil, fmt.Errorf("list events of %s: %w", o.module, err)
 		}
-		for _, entry := range entries {
+		for _, entry := range append(entries, listStuck(o, f)...) {
 			entry.Event.Cause = entry.Event.CauseWithoutAttributes()
 			all = append(all, entry)
 		}

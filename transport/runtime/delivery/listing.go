@@ -75,6 +75,18 @@ func listRunning(ctx context.Context, o *Outbox, f model.Filter, req model.JobRe
 	return entries, err
 }
 
+// listStuck returns the matching staged events that could not be moved into the log.
+func listStuck(o *Outbox, f model.Filter) []model.Entry {
+	selectsState := f.State == "" || f.State == model.Retrying
+	if !o.ports.Shared || !selectsState {
+		return nil
+	}
+	return slices.DeleteFunc(o.ports.Staging.Stuck(), func(e model.Entry) bool {
+		selectsSubscriber := f.Subscriber == "" || f.Subscriber == e.Subscriber
+		return !selectsSubscriber || !matchesEvent(f, &e.Event)
+	})
+}
+
 // matchesEvent applies the fields of a filter that concern the event.
 func matchesEvent(f model.Filter, e *model.Event) bool {
 	matches := func(want, got string) bool { return want == "" || want == got }

@@ -23,6 +23,8 @@ const (
 	maxTimerSleep = time.Minute
 	// timerRetryDelay is the pause after timers could not fire.
 	timerRetryDelay = time.Second
+	// failingTimerDelay is the pause between the attempts of a timer that has failed more than once.
+	failingTimerDelay = 30 * time.Second
 	// During a burst of timers, the runner scans past it for those of other tenants. It does so after scanPause, or after scanPauseFactor
 	// times as long as the last scan took. One scan passes the bursts of up to maxScanBatches tenants.
 	scanPause       = 250 * time.Millisecond
@@ -136,7 +138,37 @@ func (r *timerRunner) fireAdmitted(ctx context.Context, due []model.Timer, refus
 	if len(admitted) == 0 {
 		return nil
 	}
-	return r.store.Fire(ctx, admitted, r.fire)
+	if r.store.Fire(ctx, admitted, r.fire) == nil {
+		return nil
+	}
+	return r.fireSingly(ctx, admitted)
+}
+
+// fireSingly fires each timer in a transaction of its own, and postpones those that fail. If that fails too, the database is at fault.
+func (r *timerRunner) fireSingly(ctx context.Context, due []model.Timer) error {
+	for _, t := range due {
+		err := r.store.Fire(ctx, []model.Timer{t}, r.fire)
+		if err != nil && r.postpone(ctx, t, err) != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// postpone moves a timer that could not fire behind the other due timers, and stores the reason in it.
+func (r *timerRunner) postpone(ctx context.Context, t model.Timer, reason error) error {
+	isFirstFailure := model.FailureOfTimer(&t) == ""
+	delay := failingTimerDelay
+	if isFirstFailure {
+		delay = timerRetryDelay
+	}
+	model.SetTimerFailure(&t, reason)
+	err := r.store.PostponeTimer(ctx, t, r.clock.now().Add(delay))
+	if err == nil && isFirstFailure {
+		r.log.ErrorContext(ctx, "a timer could not fire, and is tried again", tenancy.LogAttrs(t.Key,
+			"topic", t.Topic, "key", tenancy.PlainKey(tenancy.Repair(t.Key)), "err", reason, "hint", "holon events due "+t.Topic)...)
+	}
+	return err
 }
 
 // fireBehindBurst fires due timers of the tenants that have none in a full batch.

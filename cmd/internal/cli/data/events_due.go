@@ -3,7 +3,9 @@ package data
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -26,7 +28,8 @@ func newEventsDueCommand(e program.CommandEnvironment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "due [TOPIC [KEY]]", Short: "list events that are set for a later time; publish or cancel one",
 		Long: "due lists the events that the modules of one node have stored to publish at a later time, the earliest first. " +
-			"With TOPIC and KEY, --now publishes one of them at once, and --cancel removes it.",
+			"With TOPIC and KEY, --now publishes one of them at once, and --cancel removes it. " +
+			"An event that could not be published is listed with the reason and the time of its next attempt.",
 		Example: "  holon events due\n  holon events due order.expired 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e --now",
 		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -66,11 +69,7 @@ func newEventsDueCommand(e program.CommandEnvironment) *cobra.Command {
 				_, err := fmt.Fprintf(c.OutOrStdout(), "node %s has no events%s to publish later\n", n.Name, cmdutil.OfTenant(owner.Tenant))
 				return err
 			}
-			table := cmdutil.NewTenantTable("KEY", "DUE", "IN", "TOPIC", "KEY")
-			for _, timer := range l.Items {
-				table.Row(timer.Tenant, terminal.Timestamp(timer.Due), max(time.Until(timer.Due), 0).Round(time.Second).String(), timer.Topic, timer.Key)
-			}
-			return table.Table().Print(c.OutOrStdout())
+			return printTimers(c.OutOrStdout(), l.Items)
 		},
 	}
 	finder.AddFlags(c)
@@ -81,4 +80,18 @@ func newEventsDueCommand(e program.CommandEnvironment) *cobra.Command {
 	addOwnerFlags(&owner, c, e.Program, "timer")
 	c.Flags().IntVar(&limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of lines, up to %d", admin.MaxRows))
 	return c
+}
+
+// printTimers has a column for reasons only if a timer could not fire.
+func printTimers(w io.Writer, timers []admin.Timer) error {
+	header := []string{"DUE", "IN", "TOPIC", "KEY"}
+	if slices.ContainsFunc(timers, func(t admin.Timer) bool { return t.Reason != "" }) {
+		header = append(header, "REASON")
+	}
+	table := cmdutil.NewTenantTable("KEY", header...)
+	for _, t := range timers {
+		row := []string{terminal.Timestamp(t.Due), max(time.Until(t.Due), 0).Round(time.Second).String(), t.Topic, t.Key, t.Reason}
+		table.Row(t.Tenant, row[:len(header)]...)
+	}
+	return table.Table().Print(w)
 }

@@ -168,6 +168,7 @@ func (h *EventHandler) listTimers(r *http.Request) (any, error) {
 	list := admin.TimerList{Items: make([]admin.Timer, len(found))}
 	for i, t := range found {
 		list.Items[i] = admin.NewTimer(t.Topic, t.Key, t.Due)
+		list.Items[i].Reason = model.FailureOfTimer(&t)
 	}
 	return list, err
 }

@@ -3,7 +3,6 @@ package eventlog
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/owntables"
@@ -12,6 +11,7 @@ import (
 	"holon/modules/storage"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/wake"
 )
 
@@ -24,6 +24,7 @@ type stagingStore struct {
 	ids   *eventIDGenerator
 	floor *stagedFloor
 	found chan struct{}
+	stuck stuckEvents
 }
 
 const insertStaged = `INSERT INTO {holon_staged} (id, topic, key, version, schema, time, trace, cause, data) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`
@@ -46,7 +47,8 @@ func stagedBacklogSQL(seq, epoch string) string {
 var (
 	// tryLockStaged takes a lock that is specific to the schema. Its first key is "holn" in ASCII.
 	tryLockStaged = logSQL.addForPostgres(`SELECT pg_try_advisory_xact_lock(1752132718, tableoid::int) FROM ` + owntables.StoreRow)
-	// deleteOldestStaged takes a stagedPosition as $3 and $4. It guides the planner in the same way as selectPoll.
+	// deleteOldestStaged takes a stagedPosition as $3 and $4, and skips the authors' keys in $5.
+	// It guides the planner in the same way as selectPoll.
 	// It leaves a key that has an event of an unknown topic to the release which knows that topic. Finding those keys reads the whole
 	// table, so that happens only if such an event is among the oldest.
 	deleteOldestStaged = logSQL.addForPostgres(`WITH held AS MATERIALIZED (
@@ -54,7 +56,8 @@ var (
 				AND (SELECT bool_or(topic <> ALL ($1)) FROM (SELECT topic FROM ` + stagedRowsSQL("$3", "$4") + ` ORDER BY seq LIMIT (SELECT $2::bigint)) AS oldest)
 		), taken AS (
 			DELETE FROM {holon_staged} WHERE ctid = ANY (ARRAY(SELECT ctid FROM ` + stagedRowsSQL("$3", "$4") + `
-				AND CASE WHEN NOT jsonb_exists((SELECT keys FROM held), key) THEN true END ORDER BY seq LIMIT (SELECT $2))) RETURNING *)
+				AND CASE WHEN NOT jsonb_exists((SELECT keys FROM held), key) AND split_part(key, '` + tenancy.Separator + `', 1) <> ALL ($5::text[])
+					THEN true END ORDER BY seq LIMIT (SELECT $2))) RETURNING *)
 		SELECT '', topic, key, version, schema, time, trace, cause, data, id FROM taken ORDER BY seq`)
 )
 
@@ -71,10 +74,36 @@ func (s *stagingStore) Stage(ctx context.Context, e *model.Event) error {
 	return storage.AfterCommit(ctx, func() { wake.Notify(s.found) })
 }
 
-// MoveToLog deletes up to limit of the oldest staged events of the topics, and appends them to the log in the same transaction.
+// MoveToLog deletes up to limit of the oldest staged events of the topics, and appends them to the log in the same transaction. If that
+// fails, it moves the events one by one. An event that fails again holds back only its key, and MoveToLog returns its error meanwhile.
 func (s *stagingStore) MoveToLog(ctx context.Context, topics []string, limit int, subscribers func(*model.Event) []string,
 	committed func(*model.Event, []model.Delivery),
-) (int, error) {
+) (moved int, err error) {
+	batch, err := s.moveBatch(ctx, topics, limit, subscribers, committed)
+	if err == nil {
+		return len(batch), s.stuck.firstError()
+	}
+	for range batch {
+		single, singleErr := s.moveBatch(ctx, topics, 1, subscribers, committed)
+		switch {
+		case len(single) == 0:
+			return moved, cmp.Or(singleErr, err)
+		case singleErr != nil:
+			s.stuck.add(single[0], singleErr)
+		default:
+			moved++
+		}
+	}
+	return moved, cmp.Or(s.stuck.firstError(), err)
+}
+
+// Stuck returns the staged events that this node could not move.
+func (s *stagingStore) Stuck() []model.Entry { return s.stuck.entries() }
+
+// moveBatch moves events in one transaction. It returns the events that it has read, even if the transaction has failed.
+func (s *stagingStore) moveBatch(ctx context.Context, topics []string, limit int, subscribers func(*model.Event) []string,
+	committed func(*model.Event, []model.Delivery),
+) ([]model.Event, error) {
 	var staged []model.Event
 	// write.MarkFreeing selects READ COMMITTED. So the rows are read after the lock is taken, and publishers get no serialization conflict.
 	err := s.db.Write(write.MarkFreeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
@@ -85,7 +114,7 @@ func (s *stagingStore) MoveToLog(ctx context.Context, topics []string, limit int
 			return err
 		}
 		floor := s.floor.current()
-		staged, err = queryAll(ctx, q[deleteOldestStaged], scanEvent, topics, limit, floor.seq, floor.epoch)
+		staged, err = queryAll(ctx, q[deleteOldestStaged], scanEvent, topics, limit, floor.seq, floor.epoch, s.stuck.keys())
 		if err != nil || len(staged) == 0 {
 			return err
 		}
@@ -96,10 +125,7 @@ func (s *stagingStore) MoveToLog(ctx context.Context, topics []string, limit int
 		})
 		return appendBatchAtCommit(ctx, s.db, s.ids, batch, func(a *delivery.Arrival, d []model.Delivery) { committed(&a.Event, d) })
 	})
-	if err != nil {
-		return 0, fmt.Errorf("move staged events into the log: %w", err)
-	}
-	return len(staged), nil
+	return staged, wrapError(err, "move staged events into the log")
 }
 
 // Found is signaled when the table probably has rows.

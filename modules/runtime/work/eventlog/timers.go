@@ -47,6 +47,7 @@ var (
 			ORDER BY due, topic, key LIMIT $3`)
 	selectTimer   = logSQL.addForBothEngines(`SELECT ` + timerColumns + ` FROM {timers} WHERE topic = ? AND key = ?`)
 	updateTimer   = logSQL.addForBothEngines(`UPDATE {timers} SET due = ? WHERE topic = ? AND key = ?`)
+	postponeTimer = logSQL.addForBothEngines(`UPDATE {timers} SET due = ?, trace = ? WHERE topic = ? AND key = ? AND due = ? AND id = ?`)
 	countTimers   = logSQL.addForBothEngines(`SELECT count(*), coalesce(min(due), 0) FROM (SELECT due FROM {timers} WHERE due >= $2 ORDER BY due LIMIT $1) AS first`)
 	selectNextDue = logSQL.addForBothEngines(`SELECT min(due) FROM {timers} WHERE due > $1`)
 )
@@ -220,4 +221,12 @@ func (s *timerStore) Fire(ctx context.Context, due []model.Timer, fn func(contex
 		s.resumeAt.Store(end)
 	}
 	return err
+}
+
+// PostponeTimer gives a timer that could not fire a later due time, and saves its Trace. It skips a timer that was set again or moved.
+func (s *timerStore) PostponeTimer(ctx context.Context, t model.Timer, until time.Time) error {
+	err := s.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
+		return q.exec(ctx, postponeTimer, until.UnixMicro(), t.Trace, t.Topic, t.Key, t.Due.UnixMicro(), t.ID)
+	})
+	return wrapError(err, "postpone timer")
 }

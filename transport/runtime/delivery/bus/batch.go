@@ -111,8 +111,9 @@ func fromWireMessages(encoded []wireMessage) []*message.Message {
 }
 
 // decodeMode limits the size of what a peer can make this node decode. A valid batch has few messages and few attributes.
+// Release 0.6 sends keys that are not UTF-8.
 var decodeMode = func() cbor.DecMode {
-	mode, err := cbor.DecOptions{MaxNestedLevels: 6, MaxArrayElements: 4096, MaxMapPairs: 64}.DecMode()
+	mode, err := cbor.DecOptions{MaxNestedLevels: 6, MaxArrayElements: 4096, MaxMapPairs: 64, UTF8: cbor.UTF8DecodeInvalid}.DecMode()
 	if err != nil {
 		panic(err) // cannot happen, because the options are constant
 	}

@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -93,11 +94,57 @@ func countFittingInBatch(messages []*message.Message) int {
 
 // sendBatch sends one batch to another node, and returns the result of each message.
 func (d *Direct) sendBatch(subscriber string, messages []*message.Message) ([]error, error) {
-	resp, err := d.roundTrip(messages[0].Context(), subscriber, newBatch(messages))
+	ctx := messages[0].Context()
+	resp, err := d.roundTrip(ctx, subscriber, newBatch(messages))
+	if blamesContent(err) && d.takesEmptyBatch(ctx, subscriber) {
+		return d.sendSingly(subscriber, messages), nil
+	}
 	if err != nil {
 		return nil, err
 	}
 	return errorsFromResponse(subscriber, resp, messages)
+}
+
+// blamesContent reports whether a batch was refused for what it holds, so that sending it again would not help.
+func blamesContent(err error) bool {
+	return err != nil && (status.CodeOf(err) == status.Malformed || status.CodeOf(err) == status.TooLarge)
+}
+
+// takesEmptyBatch reports whether the subscriber's node accepts any batch. If it does not, no event is at fault.
+func (d *Direct) takesEmptyBatch(ctx context.Context, subscriber string) bool {
+	_, err := d.roundTrip(ctx, subscriber, newBatch(nil))
+	return err == nil
+}
+
+// sendSingly sends each message in a batch of its own, and returns their results. The batches travel at the same time, because they
+// share a deadline.
+func (d *Direct) sendSingly(subscriber string, messages []*message.Message) []error {
+	errs := make([]error, len(messages))
+	var sends sync.WaitGroup
+	for i, m := range messages {
+		sends.Go(func() { errs[i] = d.sendAlone(subscriber, m) })
+	}
+	sends.Wait()
+	return errs
+}
+
+// sendAlone sends a message without its successors. If the other node refuses that for its content, the result parks the event.
+func (d *Direct) sendAlone(subscriber string, m *message.Message) error {
+	messages := []*message.Message{m}
+	batch := newBatch(messages)
+	batch.Messages[0].Successors = nil
+	resp, err := d.roundTrip(m.Context(), subscriber, batch)
+	if blamesContent(err) {
+		return model.NewPermanentError(fmt.Errorf("the event %s cannot be sent to another node: %w", m.UUID, err))
+	}
+	if err != nil {
+		return err
+	}
+	results, err := errorsFromResponse(subscriber, resp, messages)
+	if err != nil {
+		return err
+	}
+	return results[0]
 }
 
 // roundTrip encodes a batch, sends it to the instance that ctx names, and decodes the response.

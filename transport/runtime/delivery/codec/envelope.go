@@ -14,6 +14,9 @@ const (
 	// valuesSeparator precedes the context values in Event.Cause and in Timer.Trace. Attributes never contain a line break, so a message
 	// from an external system cannot set a value.
 	valuesSeparator = "\n\n"
+	// failureSeparator precedes the reason why a timer could not fire, at the end of Timer.Trace. Release 0.6 takes the reason for a
+	// context value that no module has declared.
+	failureSeparator = "&~failure="
 
 	// maxAttributeBytes limits the attributes of one event. CloudEvents requires a receiver to accept whole events of that size.
 	maxAttributeBytes = 64 << 10
@@ -60,8 +63,22 @@ func EncodeTimer(e Envelope) (trace string) { return appendValues(e.Trace, e.Val
 
 // DecodeTimer returns the envelope for the event of a timer, from the timer's fields ID and Trace.
 func DecodeTimer(id, trace string) Envelope {
+	trace, _, _ = strings.Cut(trace, failureSeparator)
 	traceparent, values, _ := strings.Cut(trace, valuesSeparator)
 	return Envelope{Trace: traceparent, Values: values, SourceID: id}
+}
+
+// EncodeTimerFailure returns the field Trace of a timer, with the reason why the timer could not fire.
+func EncodeTimerFailure(trace, reason string) string {
+	e := DecodeTimer("", trace)
+	return e.Trace + valuesSeparator + e.Values + failureSeparator + url.QueryEscape(reason)
+}
+
+// DecodeTimerFailure returns the reason from [EncodeTimerFailure], or "".
+func DecodeTimerFailure(trace string) string {
+	_, escaped, _ := strings.Cut(trace, failureSeparator)
+	reason, _ := url.QueryUnescape(escaped) // EncodeTimerFailure has written it
+	return reason
 }
 
 func appendValues(text, values string) string {

@@ -33,6 +33,14 @@ func EnvelopeOfTimer(t *Timer) Envelope { return codec.DecodeTimer(t.ID, t.Trace
 // SetTimerEnvelope stores the trace and the context values of an envelope in a timer.
 func SetTimerEnvelope(t *Timer, envelope Envelope) { t.Trace = codec.EncodeTimer(envelope) }
 
+// FailureOfTimer returns why a timer could not fire at its last attempt, or "".
+func FailureOfTimer(t *Timer) string { return codec.DecodeTimerFailure(t.Trace) }
+
+// SetTimerFailure stores in a timer why it could not fire.
+func SetTimerFailure(t *Timer, err error) {
+	t.Trace = codec.EncodeTimerFailure(t.Trace, FirstLine(err.Error(), MaxReasonLength))
+}
+
 // EncodeAttributes returns the value for Envelope.Attributes. It leaves out empty attributes, and the longest if there are too many.
 func EncodeAttributes(attributes map[string]string) codec.Attributes {
 	return codec.EncodeAttributes(attributes)

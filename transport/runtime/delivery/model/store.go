@@ -192,6 +192,8 @@ type TimerPort interface {
 	// Fire deletes the given timers and calls fn with the stored version of each, all in one transaction. It skips a timer that was
 	// rescheduled or canceled since it was read.
 	Fire(ctx context.Context, due []Timer, fn func(context.Context, Timer) error) error
+	// PostponeTimer gives a timer that could not fire a later due time, and saves its Trace. It skips a timer as Fire does.
+	PostponeTimer(ctx context.Context, t Timer, until time.Time) error
 	// Timers returns up to limit timers, earliest first. An empty topic matches all. key is a tenancy.Pattern.
 	Timers(ctx context.Context, topic, key string, limit int) ([]Timer, error)
 	// CountTimers counts the timers up to a limit, and returns the due time of the first.
