@@ -153,11 +153,17 @@ func TestOldReceiptsAreDeleted(t *testing.T) {
 		receive("z", "y", "x")
 		between := time.Now()
 		receive("a")
+		ofOthers, err := arrivals.ForgetReceiptsOf(t.Context(), []string{"ban", "kafka"}, between, 2)
+		require.NoError(t, err)
+		require.Zero(t, ofOthers)
 		for _, want := range []int{2, 1, 0} {
 			n, err := arrivals.ForgetReceipts(t.Context(), between, 2)
 			require.NoError(t, err)
 			require.Equal(t, want, n)
 		}
 		require.Equal(t, []string{"x", "z"}, receive("x", "a", "z"))
+		ofBank, err := arrivals.ForgetReceiptsOf(t.Context(), []string{"bank", "kafka"}, time.Now().Add(time.Second), 10)
+		require.NoError(t, err)
+		require.Equal(t, 3, ofBank)
 	})
 }

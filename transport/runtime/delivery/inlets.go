@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -46,6 +47,8 @@ type ArrivalLog interface {
 	// ForgetReceipts deletes old receipts, the records by which duplicate messages are recognized. It deletes up to limit receipts
 	// that are older than before, and returns their number.
 	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
+	// ForgetReceiptsOf is like ForgetReceipts, for the receipts of some inlets.
+	ForgetReceiptsOf(ctx context.Context, inlets []string, before time.Time, limit int) (int, error)
 }
 
 // Receive publishes messages from an external system as events, in one transaction of its own, and skips duplicates. Like
@@ -112,10 +115,25 @@ func (o *Outbox) InletCapacity(ctx context.Context, backlogFraction float64) (in
 // seconds to settle when a node with that inlet starts, dies or freezes. In that time, no node or two nodes may be chosen.
 func (o *Outbox) ReadsInlet(inlet string) bool { return o.relay.ReadsInlet(inlet) }
 
-// CleanUpArrivals periodically deletes the old records by which [Outbox.Receive] recognizes duplicates, until ctx ends. The records
-// are kept as long as a subscriber's records of handled events. Only the module's leader node deletes them.
-func (o *Outbox) CleanUpArrivals(ctx context.Context, log ArrivalLog) {
-	o.cleanUpAsLeader(ctx, "receipts of inlets", o.settings.Keep+model.ReceiptGrace, log.ForgetReceipts)
+// webhookReceiptAge is how long a webhook's sender may repeat a message, plus a day. Stripe resends events for 30 days.
+const webhookReceiptAge = 31 * 24 * time.Hour
+
+// CleanUpArrivals periodically deletes the old records by which [Outbox.Receive] recognizes duplicates, until ctx ends. Only the module's
+// leader node deletes them.
+//
+// The records of brokerInlets are kept as long as a subscriber's records of handled events. Any other inlet may be a webhook, even one that
+// only another replica has, so its records are kept for at least webhookReceiptAge.
+func (o *Outbox) CleanUpArrivals(ctx context.Context, log ArrivalLog, brokerInlets []string) {
+	keep := o.settings.Keep + model.ReceiptGrace
+	var cleanups sync.WaitGroup
+	defer cleanups.Wait()
+	if len(brokerInlets) > 0 {
+		forget := func(ctx context.Context, before time.Time, limit int) (int, error) {
+			return log.ForgetReceiptsOf(ctx, brokerInlets, before, limit)
+		}
+		cleanups.Go(func() { o.cleanUpAsLeader(ctx, "receipts of brokers", keep, forget) })
+	}
+	o.cleanUpAsLeader(ctx, "receipts of inlets", max(keep, webhookReceiptAge), log.ForgetReceipts)
 }
 
 // attributesKey is the context key of a handledEvent.

@@ -117,6 +117,10 @@ func (r *recordingLog) ForgetReceipts(_ context.Context, before time.Time, _ int
 	return 0, nil
 }
 
+func (*recordingLog) ForgetReceiptsOf(context.Context, []string, time.Time, int) (int, error) {
+	return 0, errors.New("the module has no broker")
+}
+
 func (r *recordingLog) sizes() (sizes []int) {
 	for _, w := range r.writes {
 		sizes = append(sizes, len(w))
@@ -189,14 +193,14 @@ func TestLargeBatchIsSplitIntoTransactions(t *testing.T) {
 	require.Equal(t, []int{512, 88 + 16, 4}, store.sizes())
 }
 
-func TestReceiptsOutliveTheirEventsByADay(t *testing.T) {
+func TestWebhookIDsOutliveStripesResends(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		run, store := newRecordedRun(t)
 		run.Start()
 		defer run.Stop()
 		require.NoError(t, wake.Sleep(t.Context(), 11*time.Minute))
-		require.InDelta(t, (model.DefaultSettings().Keep + 24*time.Hour).Hours(), time.Duration(store.retention.Load()).Hours(), 0.5)
+		require.InDelta(t, 31*24, time.Duration(store.retention.Load()).Hours(), 0.5)
 	})
 }
 

@@ -110,10 +110,12 @@ func (r *ModuleInlets) Start() {
 	}
 	ctx, stop := context.WithCancel(context.Background()) // the context of the module's start may carry an operator's principal
 	r.stop = stop
-	r.running.Go(func() { r.params.Outbox.CleanUpArrivals(ctx, r.params.Store) })
+	var brokerInlets []string
 	for _, rec := range r.receivers {
+		brokerInlets = append(brokerInlets, rec.Name)
 		r.running.Go(func() { rec.run(ctx) })
 	}
+	r.running.Go(func() { r.params.Outbox.CleanUpArrivals(ctx, r.params.Store, brokerInlets) })
 	for _, h := range r.hooks {
 		h.setState(stateReceiving, "")
 	}

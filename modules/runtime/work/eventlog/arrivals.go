@@ -26,9 +26,17 @@ var (
 		`INSERT INTO {holon_inlet_receipts} (inlet, source, id, stored_at)
 			SELECT inlet, source, id, $4::bigint FROM unnest($1::text[], $2::text[], $3::text[]) AS r (inlet, source, id)
 			ORDER BY inlet COLLATE "C", source COLLATE "C", id COLLATE "C" ON CONFLICT DO NOTHING RETURNING inlet, source, id`)
-	deleteInletReceipts = inletSQL.addForBothEngines(`DELETE FROM {holon_inlet_receipts} WHERE (inlet, source, id) IN
-		(SELECT inlet, source, id FROM {holon_inlet_receipts} WHERE stored_at >= $3 AND stored_at < $1 ORDER BY stored_at LIMIT $2) RETURNING stored_at`)
+	deleteInletReceipts = inletSQL.addForBothEngines(deleteInletReceiptsSQL(`true`))
+	// deleteReceiptsOfInlets takes the names of the inlets as $4. Its condition is no equality, so that the index of times is used.
+	deleteReceiptsOfInlets = inletSQL.addPerEngine(
+		deleteInletReceiptsSQL(`instr($4, ',' || inlet || ',')`), deleteInletReceiptsSQL(`0 < strpos($4, ',' || inlet || ',')`))
 )
+
+// deleteInletReceiptsSQL returns a statement that deletes the oldest $2 receipts that meet a condition, and have times from $3 to below $1.
+func deleteInletReceiptsSQL(condition string) string {
+	return `DELETE FROM {holon_inlet_receipts} WHERE (inlet, source, id) IN (SELECT inlet, source, id FROM {holon_inlet_receipts}
+		WHERE stored_at >= $3 AND stored_at < $1 AND ` + condition + ` ORDER BY stored_at LIMIT $2) RETURNING stored_at`
+}
 
 // insertArrivalEvents inserts a batch of events and their deliveries in one statement. PostgreSQL calls nextval after it has sorted
 // the rows, so the delivery ids follow the order of the batch.
@@ -53,7 +61,8 @@ type Arrivals struct {
 	queries    *moduledb.Queries[preparedStatements]
 	// cleanedUpTo is the latest time in the last batch that ForgetReceipts has deleted, if that batch was full, and otherwise 0. The next
 	// batch begins there, because PostgreSQL keeps the deleted rows while any older transaction is open.
-	cleanedUpTo *atomic.Int64
+	// inletsCleanedUpTo is the same for ForgetReceiptsOf.
+	cleanedUpTo, inletsCleanedUpTo *atomic.Int64
 }
 
 // NewArrivals returns the store for the messages that a module receives from brokers and webhooks. It adds a table for their ids to
@@ -63,7 +72,10 @@ func NewArrivals(db *moduledb.DB, log *Log) *Arrivals {
 	queries := moduledb.BindReadCommitted(db, func(ctx context.Context, db sqlconn.DBTX) (preparedStatements, error) {
 		return inletSQL.prepareAll(ctx, db, log.db)
 	})
-	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries, cleanedUpTo: new(atomic.Int64)}
+	return &Arrivals{
+		db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries,
+		cleanedUpTo: new(atomic.Int64), inletsCleanedUpTo: new(atomic.Int64),
+	}
 }
 
 // Receive stores a batch of incoming messages as events, and skips duplicates. It sets the field New of each message that is not a
@@ -187,17 +199,28 @@ func appendBatchAtCommit(ctx context.Context, db *database, ids *eventIDGenerato
 // ForgetReceipts deletes up to limit recorded message ids that are older than cutoff, and returns their number. A duplicate of such a
 // message is no longer recognized.
 func (s *Arrivals) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int) (int, error) {
+	return s.forget(ctx, deleteInletReceipts, s.cleanedUpTo, cutoff, limit)
+}
+
+// ForgetReceiptsOf is like [Arrivals.ForgetReceipts], for the messages of some inlets.
+func (s *Arrivals) ForgetReceiptsOf(ctx context.Context, inlets []string, cutoff time.Time, limit int) (int, error) {
+	return s.forget(ctx, deleteReceiptsOfInlets, s.inletsCleanedUpTo, cutoff, limit, joinAndEncloseInCommas(inlets...))
+}
+
+// forget runs a statement of deleteInletReceiptsSQL. conditionArgs are the parameters from $4 on.
+func (s *Arrivals) forget(ctx context.Context, deletion *perEngineSQL, cleanedUpTo *atomic.Int64, cutoff time.Time, limit int, conditionArgs ...any,
+) (int, error) {
 	var times []int64
-	from := s.cleanedUpTo.Swap(0)
+	args := append([]any{cutoff.UnixMicro(), limit, cleanedUpTo.Swap(0)}, conditionArgs...)
 	err := s.queries.Write(write.MarkFreeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
-		times, err = queryAll(ctx, q[deleteInletReceipts], scanValue[int64], cutoff.UnixMicro(), limit, from)
+		times, err = queryAll(ctx, q[deletion], scanValue[int64], args...)
 		return err
 	})
 	if err != nil {
 		return 0, fmt.Errorf("remove expired receipts of inlets: %w", err)
 	}
 	if len(times) > 0 && len(times) == limit {
-		s.cleanedUpTo.Store(slices.Max(times))
+		cleanedUpTo.Store(slices.Max(times))
 	}
 	return len(times), nil
 }
