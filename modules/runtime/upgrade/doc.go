@@ -34,6 +34,7 @@
 // These are not converted, because release 0.6 still writes them or could write at the same time:
 //
 //   - The hashes of a reply as white space after its JSON: trailer.go in package replies.
+//   - Keys that are not in their listed form: Repair and FormerKey in package tenancy, and newRowFinder in package replies.
 //   - A run inside a placeholder step: placeholder.go in package flow.
 //   - The name *web.Problem in the recorded errors of a run: storedTypeName in package flow.
 //   - Fields that are packed into a string: transport/runtime/delivery/codec, and the name of a lease in package relay.

@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// Any string can be a key, but PostgreSQL takes neither NUL nor invalid UTF-8, and an entry of its indexes has at most 2,704 bytes. So a key
-// is stored, sent and shown in its listed form, on both engines. That is the key itself unless the key does not fit.
+// Any string can be a key, but PostgreSQL takes neither NUL nor invalid UTF-8, and an entry of its indexes has at most 2,704 bytes. So a
+// key is stored, sent and shown in its listed form, on both engines. That is the key itself unless the key does not fit.
 
 const (
 	// maxKeyBytes leaves room in an index entry for the tenant's 175 bytes, and for a name of MaxNameBytes.

@@ -48,7 +48,7 @@ func requireRoundTrip[T any](t *testing.T, value T, key string) (err error) {
 		return err
 	}
 	gotKey, tenant := tenancy.Split(stored)
-	require.Equal(t, key, gotKey)
+	require.Equal(t, tenancy.ListedKey(key), gotKey)
 	got, err := v.Of(tenant.With(context.Background()))
 	require.NoError(t, err)
 	require.Equal(t, value, got)
@@ -63,14 +63,14 @@ func TestTypesOfTenants(t *testing.T) {
 	for _, invalid := range []*string{nil, new(""), new("a\x00"), new("\uFDD0"), new(strings.Repeat("a", 129))} {
 		require.ErrorIs(t, requireRoundTrip(t, invalid, "1001"), status.New(status.Internal, "no_tenant", ""))
 	}
-	require.ErrorContains(t, requireRoundTrip(t, "a", "1001\uFDD0b\uFDD0tenant"), "noncharacter")
+	require.NoError(t, requireRoundTrip(t, "a", "1001\uFDD0b\uFDD0tenant"))
 }
 
 func FuzzKey(f *testing.F) {
 	f.Add("acme", "1001")
 	f.Add(`"a"&tenant=\`, "\uFDD0")
 	f.Fuzz(func(t *testing.T, tenant, key string) {
-		_ = requireRoundTrip(t, tenant, key) // an invalid tenant or key is refused
+		_ = requireRoundTrip(t, tenant, key) // an invalid tenant is refused
 		_, forged := tenancy.Split(tenancy.Sanitize(key))
 		require.True(t, forged.IsMissing())
 		_ = name.In(tenant) // it must not panic, whatever the values

@@ -26,8 +26,8 @@
 // # Values
 //
 // A copy rejects a value that would change, and names its table, column and primary key. Examples are a number that the type real would
-// round, text with a NUL, a UUID in upper case, and NaN. There are three exceptions. Times are cut to microseconds. In the stored error text
-// of a delivery or a schedule, a NUL or invalid UTF-8 becomes U+FFFD. A key that release 0.6 has stored gets its listed form.
+// round, text with a NUL, a UUID in upper case, and NaN. There are three exceptions. Times are cut to microseconds. In the stored error
+// text of a delivery or a schedule, a NUL or invalid UTF-8 becomes U+FFFD. A key that release 0.6 has stored gets its listed form.
 //
 // Generated IDs continue where they were, even above the IDs of deleted rows. On SQLite that needs a portable column, or AUTOINCREMENT.
 //

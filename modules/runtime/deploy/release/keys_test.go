@@ -203,6 +203,7 @@ func TestNoChangeOfAKey(t *testing.T) {
 	requireSameKeys(t, "random", invoice{"1001"}, random, random)
 	requireSameKeys(t, "time", invoice{"1001"}, inMilliseconds, inMilliseconds)
 	requireSameKeys(t, "date", invoice{"1001"}, daysAgo(1), daysAgo(0))
+	requireSameKeys(t, "long", invoice{strings.Repeat("1", 3000)}, byNumber, func(i withHead) string { return i.Number })
 	requireSameKeys(t, "embedded", invoice{"1001"}, byNumber, func(i withHead) string { return i.Number })
 	requireSameKeys(t, "converted", invoice{"1001"}, withPrefix, byID)
 	requireSameKeys(t, "converted zero", invoice{}, withPrefix, byID)

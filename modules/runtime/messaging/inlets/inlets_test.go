@@ -240,7 +240,7 @@ func FuzzRead(f *testing.F) {
 		for _, text := range []string{a.Source, a.ID, a.Event.Key, a.Event.Cause} {
 			require.True(t, utf8.ValidString(text) && !strings.Contains(text, "\x00"), "%q", text)
 		}
-		require.LessOrEqual(t, max(len(a.Source), len(a.ID), len(a.Event.Key)), maxTextBytes)
+		require.LessOrEqual(t, max(len(a.Source), len(a.ID), len(a.Event.Key)), 512)
 		require.NotEmpty(t, a.Event.Key)
 		require.True(t, utf8.Valid(a.Event.Data))
 		require.Equal(t, a.Inlet == "in", json.Valid(a.Event.Data), "only what may have an effect has the message's receipt")

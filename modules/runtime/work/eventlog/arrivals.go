@@ -208,7 +208,8 @@ func (s *Arrivals) ForgetReceiptsOf(ctx context.Context, inlets []string, cutoff
 }
 
 // forget runs a statement of deleteInletReceiptsSQL. conditionArgs are the parameters from $4 on.
-func (s *Arrivals) forget(ctx context.Context, deletion *perEngineSQL, cleanedUpTo *atomic.Int64, cutoff time.Time, limit int, conditionArgs ...any,
+func (s *Arrivals) forget(ctx context.Context, deletion *perEngineSQL, cleanedUpTo *atomic.Int64, cutoff time.Time, limit int,
+	conditionArgs ...any,
 ) (int, error) {
 	var times []int64
 	args := append([]any{cutoff.UnixMicro(), limit, cleanedUpTo.Swap(0)}, conditionArgs...)

@@ -123,6 +123,7 @@ var operations = []operation{
 		message := &delivery.Arrival{Inlet: "hook", ID: "1", Event: *order(created, 1)}
 		l.need(l.arrivals.Receive(ctx, []*delivery.Arrival{message}, func(*delivery.Arrival, []model.Delivery) {}))
 		l.need((*eventlog.Positions)(l.arrivals).Save(ctx, map[string]int64{"orders/0": 1}, false))
+		l.need(l.arrivals.ForgetReceiptsOf(ctx, []string{"hook"}, l.timeAt(-100), 1))
 	}},
 	{name: "set, move and drop a timer", run: func(ctx context.Context, l *agedLog) {
 		timer := model.Timer{Topic: paid, Key: rareKey, Due: later, Data: []byte("{}")}
@@ -131,6 +132,7 @@ var operations = []operation{
 		l.need(l.ports.Timers.DueTimersExcept(ctx, []string{"acme"}, []string{created, paid}, time.Now(), 256))
 		l.need(l.ports.Timers.CountTimers(ctx, 100))
 		l.need(l.ports.Timers.Timers(ctx, paid, rareKey, 1))
+		l.need(l.ports.Timers.PostponeTimer(ctx, model.Timer{Topic: paid, Key: rareKey}, later))
 		l.need(l.ports.Timers.MoveTimer(ctx, paid, rareKey, time.Time{}))
 	}},
 	{name: "list running jobs and the first timers", reads: deletedRows, run: func(ctx context.Context, l *agedLog) {

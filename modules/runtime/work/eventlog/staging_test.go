@@ -152,6 +152,27 @@ func TestPublishInTakesThePrefixOfItsEnvironment(t *testing.T) {
 	a.await(t, `count(*) = 1 FROM staging_order.holon_staged`)
 }
 
+func TestStagedEventThatCannotMoveHoldsBackOnlyItsKey(t *testing.T) {
+	a, side := newApplication(t, ""), newSubscriberSide()
+	_, err := a.Exec(`ALTER TABLE "order".events ADD CONSTRAINT picky CHECK (key <> 'bad' OR version <> 1)`)
+	require.NoError(t, err)
+	var facts []contract.Fact
+	for _, p := range []part{{"a\x00", 1}, {"bad", 1}, {"bad", 2}, {strings.Repeat("k", 3000), 1}} {
+		facts = append(facts, wasStaged.Fact(p))
+	}
+	require.NoError(t, a.begin(t, sql.LevelDefault, facts...).Commit())
+	r := startRelay(t, a.params, side, wasStaged)
+	a.await(t, `(SELECT array_agg(key) = '{bad,bad}' FROM "order".holon_staged)`)
+	require.Eventually(t, func() bool {
+		entries, err := delivery.NewAdmin([]*delivery.Outbox{r.out}, nil).List(t.Context(), model.Filter{Key: "bad"})
+		return err == nil && len(entries) == 1 && strings.Contains(entries[0].Reason, "picky")
+	}, time.Minute, 10*time.Millisecond)
+
+	_, err = a.Exec(`ALTER TABLE "order".events DROP CONSTRAINT picky`)
+	require.NoError(t, err)
+	a.requireInOrder(t, side, 4)
+}
+
 func TestPublishInRefusals(t *testing.T) {
 	a, ctx, fact := newApplication(t, "shop_"), t.Context(), wasStaged.Fact(part{"a", 1})
 	tx, large := a.begin(t, sql.LevelDefault), fact
@@ -159,7 +180,6 @@ func TestPublishInRefusals(t *testing.T) {
 	require.ErrorContains(t, events.PublishIn(ctx, a.DB, fact), "*sql.DB is not a transaction")
 	require.ErrorContains(t, events.PublishIn(ctx, tx, changed.Fact(part{"a", 1})), "set Staged")
 	require.ErrorContains(t, events.PublishIn(ctx, tx, wasStaged.Fact(part{})), "no key")
-	require.ErrorContains(t, events.PublishIn(ctx, tx, wasStaged.Fact(part{Key: strings.Repeat("k", 2049)})), "use an ID as the key")
 	require.ErrorContains(t, events.PublishIn(ctx, tx, large), "256 KiB")
 	require.ErrorContains(t, storage.InTx(ctx, tx, nil), "another pool than the module's *sql.DB: publish in it with events.PublishIn")
 	require.NoError(t, events.DatabasePrefix("shop_").PublishIn(ctx, tx, fact))

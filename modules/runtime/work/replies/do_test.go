@@ -72,6 +72,16 @@ func (f *fixture) count(table string) (rows int) {
 	return rows
 }
 
+func TestReplyOfRelease06WithABinaryKey(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.requireSale("caf\xc3", 1, 1)
+	f.requireSale("caf\xc3", 2, 1)
+	_, err := f.db.ExecContext(t.Context(), `UPDATE stored_replies SET key = $1`, "caf\xc3")
+	require.NoError(t, err)
+	f.requireSale("caf\xc3", 3, 1)
+}
+
 func TestRepliesAreStoredForADay(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
