@@ -30,6 +30,7 @@ type moduleComponents struct {
 	Consumers    []*consumer.Consumer   `group:"consumers"`
 	HTTPHandlers []moduleHandler        `group:"handlers"`
 	Receivers    []*watching.Receiver   `group:"receivers"`
+	SharedLogs   []sharedLog            `group:"logs"`
 	Inlets       []*inlets.ModuleInlets `group:"inlets"`
 }
 
@@ -45,6 +46,7 @@ func (c moduleComponents) byModule() map[string]*moduleComponents {
 	splitByModule(all, c.Consumers, (*consumer.Consumer).Module, func(p *moduleComponents) *[]*consumer.Consumer { return &p.Consumers })
 	splitByModule(all, c.HTTPHandlers, func(a moduleHandler) string { return a.module }, func(p *moduleComponents) *[]moduleHandler { return &p.HTTPHandlers })
 	splitByModule(all, c.Receivers, (*watching.Receiver).HostModule, func(p *moduleComponents) *[]*watching.Receiver { return &p.Receivers })
+	splitByModule(all, c.SharedLogs, func(l sharedLog) string { return l.module }, func(p *moduleComponents) *[]sharedLog { return &p.SharedLogs })
 	splitByModule(all, c.Inlets, (*inlets.ModuleInlets).ModuleName, func(p *moduleComponents) *[]*inlets.ModuleInlets { return &p.Inlets })
 	return all
 }

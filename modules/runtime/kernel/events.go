@@ -152,6 +152,19 @@ func newWatchHub(p Placement, d *dispatch.Dispatcher, o optionalNodeServices, lo
 	return watching.NewHub(params)
 }
 
+// sharedLog is the event log of a module on PostgreSQL, from which watchers get the events of other replicas.
+type sharedLog struct {
+	module string
+	log    *eventlog.Log
+}
+
+func sharedLogs(db *moduledb.DB, log *eventlog.Log) []sharedLog {
+	if !db.Shared() {
+		return nil
+	}
+	return []sharedLog{{db.Module(), log}}
+}
+
 func newWatchReceiver(owner enclosingModule, hub *watching.Hub, watchers []delivery.Watcher) (*watching.Receiver, error) {
 	return topicsWatchedByImplementation(Module(owner)).newReceiver(hub, watchers)
 }

@@ -162,6 +162,7 @@ func Storage(migrations fs.FS, adoptedSchema string) fx.Option {
 		}),
 		wiring.ProvideToGroup("runners,flatten", brokerPublisherRunners),
 		wiring.ProvideToGroup("outboxes", func(o *delivery.Outbox) *delivery.Outbox { return o }),
+		wiring.ProvideToGroup("logs,flatten", sharedLogs),
 		wiring.ProvideToGroup("inlets", newModuleInlets),
 		wiring.Default[*moduledb.DB](wiring.KeyOf[*idempotency.Store](), Replies(replies.New)),
 		wiring.Provide(func(owner enclosingModule, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (*moduledb.DB, error) {

@@ -11,6 +11,7 @@ import (
 	"holon/modules/runtime/kernel/runmetrics"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/outlets"
+	"holon/modules/runtime/messaging/watching"
 	"holon/modules/runtime/work/scheduler"
 	"holon/transport/rpc"
 	"holon/transport/runtime/calls/callctx"
@@ -115,6 +116,15 @@ func (run *moduleRun) loadBrokerCredentials() error {
 	return errors.Join(errs...)
 }
 
+// startSendingToWatchers lets watchers get the module's events, until the method stop.
+func (run *moduleRun) startSendingToWatchers(ctx context.Context) {
+	var log watching.SharedLog
+	for _, l := range run.SharedLogs {
+		log = l.log
+	}
+	run.watchHub.StartSending(ctx, run.name, log)
+}
+
 // start runs the module's OnStart hooks, starts its background work, and lets the module serve calls. The background work includes the
 // handlers of broadcast events. After an error, the caller must call stop to undo the partial start.
 func (run *moduleRun) start(ctx context.Context) error {
@@ -126,7 +136,6 @@ func (run *moduleRun) start(ctx context.Context) error {
 			return fmt.Errorf("start module %s: %w", run.name, err)
 		}
 	}
-	run.watchHub.StartSending(run.name)
 	run.hooksStarted = true
 	if err := run.hooks.Start(ctx); err != nil {
 		return fmt.Errorf("start module %s: OnStart hook: %w", run.name, err)

@@ -121,6 +121,9 @@ func (runs moduleRunList) closeStores(ctx context.Context) error {
 }
 
 func (runs moduleRunList) startModules(ctx context.Context) error {
+	for _, run := range runs { // first, because a watcher may start before its publisher
+		run.startSendingToWatchers(ctx)
+	}
 	for _, run := range runs {
 		if err := run.start(ctx); err != nil {
 			return errors.Join(err, runs.stopModules(context.WithoutCancel(ctx), abandonedHandlersTimeout))

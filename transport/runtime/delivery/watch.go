@@ -34,16 +34,16 @@ func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watche
 //     when the instance is reachable again.
 //   - "failed": a watcher panicked, or the event has a later schema than this release knows.
 //   - The cluster considered the instance's node dead. fn is called with the next event, if the node returns within an hour.
+//   - A node of the publishing module has crashed, and the instance's node does not read that module's log on PostgreSQL.
+//   - The publisher's log on PostgreSQL was not read for 30 seconds, or the database has restarted, failed over or been restored.
 //
 // In a module with tenants, fn is called for each tenant that has lost events, with that tenant in its context. If the context has no
 // tenant, any tenant may have lost events.
 //
-// An instance also misses events in the following cases, and fn is not called:
+// If the instance's node does not run the publishing module, the instance also misses events in these cases, and fn is not called:
 //
 //   - The other nodes have not yet seen that the instance's node is ready.
-//   - The publishing node shares the database, but has not joined the instance's cluster. The log warns of that.
-//   - The publishing node crashes before it sends the events, or never learns that its commit succeeded.
-//   - The publishing node runs a release of the program that does not declare the watcher.
+//   - The publishing nodes run a release of the program that does not declare the watcher.
 func Missed(fn func(ctx context.Context)) Watcher {
 	return Watcher{call: func(ctx context.Context, _ *model.Event) error {
 		if fn != nil {

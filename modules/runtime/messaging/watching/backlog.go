@@ -3,7 +3,6 @@ package watching
 import (
 	"container/list"
 
-	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -16,7 +15,7 @@ type backlog struct {
 }
 
 type ownedEvent struct {
-	*model.Event
+	event
 
 	owner tenancy.Tenant
 }

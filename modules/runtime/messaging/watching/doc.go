@@ -18,14 +18,20 @@
 // not arrived. After a drop, the next batch reports the loss, even if that batch is empty. A stopping module has one second to send its
 // queued events.
 //
-// # Why the committing node sends
+// A stopping module ends with a batch that confirms its stop. If an instance of the publisher is gone without that, as after a crash, the
+// watcher is notified too, unless its own node reads the publisher's log (departures.go).
 //
-// If watchers read the event log instead, every watching node would need the publisher's database, and on PostgreSQL event ids are not in
-// the order of commits. Long polls would count as calls in flight, and would delay a drain. Sending from the committing node needs no
-// storage, and adds nothing to gossip.
+// # Replicas
 //
-// The cost is that a node sends each watched event once for each instance, and that a crash loses the queued events without notice. Events
-// from different replicas can also overtake each other.
+// On PostgreSQL, a module's replicas need not have joined each other. So each node that runs the module also polls its event log
+// (follower.go), and passes the events of the other replicas to its eventFanouts. They reach the instance on that node, and the instances
+// on the nodes of its cluster that do not run the module. A node that falls too far behind the log reports a loss to these.
+//
+// No node decides which events an instance lacks, because that changes while nodes join, leave and crash. An instance takes the first copy
+// of each event, and drops the others (repeats.go). That is usually the copy from the committing node, which does not wait for a poll.
+//
+// The cost is that each replica reads every watched event of the others, and that a node without the publisher gets a copy from each
+// replica. Events from different replicas can also overtake each other.
 //
 // # Releases and certificates
 //

@@ -14,6 +14,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -36,8 +37,8 @@ type Declaration struct {
 // clashes with the module's own methods.
 func (d Declaration) rpcMethodName() string { return d.Host + "." + d.Name + "#watch" }
 
-func (d Declaration) hasTopic(topic contract.TopicInfo) bool {
-	return slices.ContainsFunc(d.Topics, func(t contract.AnyTopic) bool { return t.Info() == topic })
+func (d Declaration) hasTopic(name string) bool {
+	return slices.ContainsFunc(d.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == name })
 }
 
 // ownerOf returns the tenant whose watchers miss something if e is lost.
@@ -68,15 +69,16 @@ type Params struct {
 	Metrics prometheus.Registerer
 }
 
-// Hub sends the events that a node's outboxes commit to the watchers on all nodes. A watcher is a function that receives a topic's
+// Hub sends the events of a node's modules to the watchers on all nodes. A watcher is a function that receives a topic's
 // events on every instance of its module, at most once. The Hub stays in place when a module restarts.
 type Hub struct {
 	Params
 
-	// watchers holds the modules that receive events, keyed by Declaration.Name. fanouts distribute the events to them, and are keyed
-	// by the name of the publishing module. Neither map changes after NewHub.
-	watchers map[string]*watchingModule
-	fanouts  map[string][]*eventFanout
+	// watchers holds the modules that receive events, keyed by Declaration.Name. fanouts distribute the events to them, and followers
+	// read those of other replicas. Both are keyed by the name of the publishing module. No map changes after NewHub.
+	watchers  map[string]*watchingModule
+	fanouts   map[string][]*eventFanout
+	followers map[string]*logFollower
 
 	handledEvents, droppedEvents *prometheus.CounterVec
 	// enqueued and finished count the events of all queues. An event is finished when it has been handled, sent or dropped.
@@ -91,13 +93,15 @@ type watchingModule struct {
 	hub *Hub
 	// localQueue holds the events for the module's instance on this node. It is nil while no instance runs here.
 	localQueue atomic.Pointer[eventQueue]
+	// repeats keeps further copies of an event out of localQueue.
+	repeats repeatFilter
 }
 
 // NewHub returns a Hub, which broadcasts events to the instances of modules, and registers its metrics. A module's events are sent to
 // other nodes only after a call of StartSending.
 func NewHub(p Params) (*Hub, error) {
 	h := &Hub{
-		Params: p, watchers: make(map[string]*watchingModule), fanouts: make(map[string][]*eventFanout),
+		Params: p, watchers: make(map[string]*watchingModule), fanouts: make(map[string][]*eventFanout), followers: make(map[string]*logFollower),
 		handledEvents: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_watch_events_total", Help: "Events that the watchers on this node have handled, by watcher.",
 		}, []string{"watcher"}),
@@ -114,13 +118,65 @@ func NewHub(p Params) (*Hub, error) {
 		w := &watchingModule{Declaration: d, hub: h}
 		h.watchers[d.Name] = w
 		for _, t := range d.Topics {
-			module := t.Info().Module()
-			if !slices.ContainsFunc(h.fanouts[module], func(r *eventFanout) bool { return r.watcher == w }) {
-				h.fanouts[module] = append(h.fanouts[module], &eventFanout{module: module, watcher: w, missedSince: make(map[string]time.Time)})
-			}
+			h.addTopic(w, t.Info())
 		}
 	}
 	return h, nil
+}
+
+// addTopic routes a topic's events to a watcher.
+func (h *Hub) addTopic(w *watchingModule, topic contract.TopicInfo) {
+	module := topic.Module()
+	if h.fanoutTo(w, module) == nil {
+		r := &eventFanout{module: module, watcher: w, departures: newDepartureMonitor(), missedSince: make(map[string]time.Time)}
+		h.fanouts[module] = append(h.fanouts[module], r)
+	}
+	if h.followers[module] == nil {
+		outage := model.NewOutageLogger(h.Log, "watchers get the events of other replicas again", "of", module)
+		h.followers[module] = &logFollower{hub: h, module: module, outage: outage}
+	}
+	if f := h.followers[module]; !slices.Contains(f.topics, topic.Name) {
+		f.topics = append(f.topics, topic.Name)
+	}
+}
+
+// fanoutTo returns the fanout from a publishing module to a watcher, or nil.
+func (h *Hub) fanoutTo(w *watchingModule, module string) *eventFanout {
+	for _, r := range h.fanouts[module] {
+		if r.watcher == w {
+			return r
+		}
+	}
+	return nil
+}
+
+// otherInstancesOf returns a module's instances on the other nodes of the cluster.
+func (h *Hub) otherInstancesOf(module string) (instances []balance.Instance) {
+	if h.Remote != nil {
+		instances, _ = h.Remote.Instances(module)
+	}
+	return instances
+}
+
+// otherNodesOf returns the names of the other nodes of the cluster that run a module.
+func (h *Hub) otherNodesOf(module string) map[string]bool {
+	nodes := make(map[string]bool)
+	for _, instance := range h.otherInstancesOf(module) {
+		nodes[instance.Node()] = true
+	}
+	return nodes
+}
+
+// sourcesOf returns the ids of the instances from which this node gets a module's events, and ownLog if it reads the module's log.
+func (h *Hub) sourcesOf(module string) map[string]bool {
+	sources := make(map[string]bool)
+	for _, instance := range h.otherInstancesOf(module) {
+		sources[instance.ID] = true
+	}
+	if h.followers[module].isRunning.Load() {
+		sources[ownLog] = true
+	}
+	return sources
 }
 
 // CommitHooks returns the functions that an outbox must call after it has committed an event, keyed by topic name. Each function
@@ -129,11 +185,13 @@ func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*model.Eve
 	hooks := make(map[string]func(*model.Event))
 	for _, t := range topics {
 		info := t.Info()
-		routes := slices.DeleteFunc(slices.Clone(h.fanouts[info.Module()]), func(r *eventFanout) bool { return !r.watcher.hasTopic(info) })
+		routes := slices.DeleteFunc(slices.Clone(h.fanouts[info.Module()]), func(r *eventFanout) bool { return !r.watcher.hasTopic(info.Name) })
 		if len(routes) > 0 {
+			follower := h.followers[info.Module()]
 			hooks[info.Name] = func(e *model.Event) {
+				committed := follower.noteCommit(e)
 				for _, r := range routes {
-					r.publish(e)
+					r.publish(committed, nil)
 				}
 			}
 		}
@@ -141,20 +199,30 @@ func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*model.Eve
 	return hooks
 }
 
-// StartSending starts broadcasting a module's events to the interested instances on other nodes.
-func (h *Hub) StartSending(module string) {
+// StartSending starts broadcasting a module's events to the interested instances on other nodes. log is nil on SQLite. Otherwise the events
+// that other replicas commit from now on are broadcast too, also on this node.
+func (h *Hub) StartSending(ctx context.Context, module string, log SharedLog) {
 	for _, r := range h.fanouts[module] {
 		r.open()
 	}
+	if f := h.followers[module]; f != nil {
+		f.start(ctx, log)
+	}
 }
 
-// StopSending stops sending a module's events to other nodes. It first sends the queued events, for at most StopSendingTimeout.
+// StopSending undoes StartSending. It first sends the queued events, for at most StopSendingTimeout.
 func (h *Hub) StopSending(ctx context.Context, module string) {
+	f := h.followers[module]
+	if f == nil {
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, h.StopSendingTimeout(module))
 	defer cancel()
+	isUpToDate := f.stop(ctx)
+	isLastReader := f.isShared.Load() && len(h.otherInstancesOf(module)) == 0 // replicas outside the cluster may go on committing
 	var wg sync.WaitGroup
 	for _, r := range h.fanouts[module] {
-		wg.Go(func() { r.close(ctx) })
+		wg.Go(func() { r.close(ctx, isUpToDate && !isLastReader) })
 	}
 	wg.Wait()
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
 )
@@ -32,6 +31,8 @@ type instanceSender struct {
 	// sender immediately.
 	closing chan struct{}
 	cancel  context.CancelFunc
+	// confirmsStop is set before closing is closed. If it is true, a last batch tells the instance that the stop has lost nothing.
+	confirmsStop bool
 
 	// failingSince is when the sending began to fail. It is zero if the last batch arrived. warned is true once the current outage has
 	// been logged.
@@ -51,6 +52,7 @@ func (l *instanceSender) run(ctx context.Context) {
 			continue
 		}
 		if closing {
+			l.confirmStop(ctx)
 			break
 		}
 		select {
@@ -67,10 +69,10 @@ func (l *instanceSender) run(ctx context.Context) {
 
 // deliver sends a batch of events to the other node, and drops the batch if that fails. It retries only if the batch has certainly not
 // arrived, so that no event is delivered twice.
-func (l *instanceSender) deliver(ctx context.Context, list []*model.Event, missed loss) (arrived bool) {
+func (l *instanceSender) deliver(ctx context.Context, list []event, missed loss) (arrived bool) {
 	w := l.queue.watcher
 	for {
-		err := l.send(ctx, list, missed)
+		err := l.send(ctx, newBatch(list, missed))
 		if err == nil || status.CodeOf(err) == status.Unimplemented { // Unimplemented: the node runs a release without this watcher
 			l.failingSince, l.warned = time.Time{}, false
 			l.queue.markFinished(len(list))
@@ -85,7 +87,8 @@ func (l *instanceSender) deliver(ctx context.Context, list []*model.Event, misse
 		}
 		if !l.warned && reason != "no_such_node" && time.Since(l.failingSince) >= retryWindow {
 			l.warned = true
-			w.hub.Log.Warn("cannot send events to a watcher on another node, so they are dropped", "watcher", w.Name, "node", l.instance.Node(), "of", l.module, "err", err)
+			w.hub.Log.Warn("cannot send events to a watcher on another node, which will be notified of the loss",
+				"watcher", w.Name, "node", l.instance.Node(), "of", l.module, "err", err)
 		}
 		l.queue.reportLoss(missed)
 		l.queue.recordDropped(list, dropUnreachable)
@@ -93,8 +96,15 @@ func (l *instanceSender) deliver(ctx context.Context, list []*model.Event, misse
 	}
 }
 
-func (l *instanceSender) send(ctx context.Context, list []*model.Event, missed loss) error {
-	body, err := encodeBatch(list, missed)
+// confirmStop sends the last batch of a graceful stop.
+func (l *instanceSender) confirmStop(ctx context.Context) {
+	if ctx.Err() == nil && l.confirmsStop {
+		_ = l.send(ctx, eventBatch{Stopped: l.queue.watcher.hub.Remote.Self()}) // without the batch, the instance assumes a loss
+	}
+}
+
+func (l *instanceSender) send(ctx context.Context, b eventBatch) error {
+	body, err := json.Marshal(b)
 	if err != nil {
 		return err
 	}
@@ -113,54 +123,4 @@ func (l *instanceSender) sleep(ctx context.Context, delay time.Duration) bool {
 	case <-ctx.Done():
 		return false
 	}
-}
-
-// eventBatch is the JSON body in which events are sent to a module's instance on another node. The receiving node ignores unknown
-// fields, so a later release can add fields.
-type eventBatch struct {
-	// Missed is true if the sender has dropped events before this batch.
-	Missed bool `json:"missed,omitempty"`
-	// MissedTenants narrows Missed to some tenants, each in the form of encoded context values. Release 0.6 neither writes nor reads it.
-	MissedTenants []string     `json:"missed_tenants,omitempty"`
-	Events        []batchEvent `json:"events,omitempty"`
-}
-
-// batchEvent is one event as it is sent to another node. It has only the fields of model.Event that the receiving code needs.
-type batchEvent struct {
-	Topic         string          `json:"topic"`
-	Schema        int             `json:"schema"`
-	Trace         string          `json:"trace,omitempty"`
-	Cause         string          `json:"cause,omitempty"`
-	Data          json.RawMessage `json:"data"`
-	RemovedFields []string        `json:"removed_fields,omitempty"`
-}
-
-func encodeBatch(list []*model.Event, missed loss) ([]byte, error) {
-	b := eventBatch{Missed: len(missed) > 0, Events: make([]batchEvent, len(list))}
-	for t := range missed {
-		if t != everyone {
-			b.MissedTenants = append(b.MissedTenants, t.AddTo(""))
-		}
-	}
-	for i, e := range list {
-		b.Events[i] = batchEvent{Topic: e.Topic, Schema: e.Schema, Trace: e.Trace, Cause: e.Cause, Data: e.Data, RemovedFields: e.RemovedFields}
-	}
-	return json.Marshal(b)
-}
-
-func decodeBatch(body []byte, d Declaration) (list []*model.Event, missed loss, err error) {
-	var b eventBatch
-	if err := json.Unmarshal(body, &b); err != nil {
-		return nil, nil, err
-	}
-	for _, i := range b.Events {
-		list = append(list, &model.Event{Topic: i.Topic, Schema: i.Schema, Trace: i.Trace, Cause: i.Cause, Data: i.Data, RemovedFields: i.RemovedFields})
-	}
-	for _, values := range b.MissedTenants {
-		missed.add(d.ownerIn(values))
-	}
-	if b.Missed && len(missed) == 0 {
-		missed.add(everyone)
-	}
-	return list, missed, nil
 }

@@ -22,6 +22,24 @@ const (
 	dropFailed      = "failed"
 )
 
+// source says where a copy of an event comes from. The values are sent to other nodes.
+type source string
+
+const (
+	// fromOnlyNode is the node that has the publisher's SQLite file. There is no other copy.
+	fromOnlyNode source = ""
+	// fromReplica is the node that has committed the event on PostgreSQL, and fromLog any node that has read it from there.
+	fromReplica source = "replica"
+	fromLog     source = "log"
+)
+
+// event is one copy of an event.
+type event struct {
+	*model.Event
+
+	source source
+}
+
 // eventQueue holds the events that wait to be delivered to one instance of a module. Adding an event never blocks. Only one goroutine
 // takes events.
 type eventQueue struct {
@@ -42,8 +60,8 @@ func newQueue(w *watchingModule) *eventQueue {
 }
 
 // push adds an event. If the queue is full, it drops the oldest events of the tenant that takes the most room.
-func (q *eventQueue) push(e *model.Event) {
-	owned := ownedEvent{Event: e, owner: q.watcher.ownerOf(e)}
+func (q *eventQueue) push(e event) {
+	owned := ownedEvent{event: e, owner: q.watcher.ownerOf(e.Event)}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
@@ -62,7 +80,7 @@ func (q *eventQueue) push(e *model.Event) {
 
 // takeBatch removes and returns up to maxEvents events. It also reports whose events were dropped since the last call. The caller
 // must account for the returned events with markFinished or recordDropped.
-func (q *eventQueue) takeBatch(maxEvents int) (batch []*model.Event, missed loss) {
+func (q *eventQueue) takeBatch(maxEvents int) (batch []event, missed loss) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for size := 0; q.backlog.len() > 0 && len(batch) < maxEvents; {
@@ -71,7 +89,7 @@ func (q *eventQueue) takeBatch(maxEvents int) (batch []*model.Event, missed loss
 			break
 		}
 		q.backlog.removeOldestOf(e.owner)
-		batch = append(batch, e.Event)
+		batch = append(batch, e.event)
 	}
 	missed, q.missed = q.missed, nil
 	return batch, missed
@@ -81,10 +99,10 @@ func (q *eventQueue) takeBatch(maxEvents int) (batch []*model.Event, missed loss
 func (q *eventQueue) markFinished(count int) { q.watcher.hub.finished.Add(uint64(count)) }
 
 // recordDropped counts lost events, and reports the loss as reportLoss does.
-func (q *eventQueue) recordDropped(events []*model.Event, reason string) {
+func (q *eventQueue) recordDropped(events []event, reason string) {
 	var lost loss
 	for _, e := range events {
-		lost.add(q.watcher.ownerOf(e))
+		lost.add(q.watcher.ownerOf(e.Event))
 	}
 	q.reportLoss(lost)
 	q.countDropped(len(events), reason)

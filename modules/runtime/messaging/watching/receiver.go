@@ -3,9 +3,11 @@ package watching
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"runtime/debug"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -15,6 +17,7 @@ import (
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/wire"
 	"holon/transport/runtime/tenancy"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
 )
 
@@ -63,10 +66,11 @@ func (r *Receiver) RegisterRPCMethod() error {
 // receive queues the events of a batch from another node. It rejects the batch unless the sender's certificate names the module that
 // published the events.
 func (r *Receiver) receive(_ context.Context, req *wire.Request, _ *bytes.Buffer) error {
-	list, missed, err := decodeBatch(req.Body, r.watcher.Declaration)
-	if err != nil {
+	var b eventBatch
+	if err := json.Unmarshal(req.Body, &b); err != nil {
 		return status.New(status.Malformed, "", "the events for watcher %s cannot be read", r.watcher.Name).WithCause(err)
 	}
+	list := b.events()
 	allowed := req.Peer.MayCallAs(req.Caller)
 	for _, e := range list {
 		allowed = allowed && e.Module() == req.Caller
@@ -78,11 +82,17 @@ func (r *Receiver) receive(_ context.Context, req *wire.Request, _ *bytes.Buffer
 			"a node may send watcher %s only the events of a module that its certificate names", r.watcher.Name)
 	case queue == nil:
 		return wire.NotBegun(status.New(status.Unavailable, "module_unavailable", "watcher %s is not running", r.watcher.Name))
-	case len(missed) > 0 && slices.ContainsFunc(r.watcher.hub.fanouts[req.Caller], func(rt *eventFanout) bool { return rt.watcher == r.watcher }):
-		queue.reportLoss(missed)
+	}
+	fanout := r.watcher.hub.fanoutTo(r.watcher, req.Caller)
+	if fanout == nil { // the sender's release may declare more topics
+		return nil
+	}
+	queue.reportLoss(b.loss(r.watcher.Declaration))
+	if b.Stopped != "" {
+		fanout.departures.confirmStop(b.Stopped)
 	}
 	for _, e := range list {
-		if e.Topic != "" && r.watchersByTopic[e.Topic] != nil { // the sender's release may declare more topics
+		if r.watcher.hasTopic(e.Topic) && !r.watcher.repeats.isRepeat(e) {
 			queue.push(e)
 		}
 	}
@@ -97,8 +107,21 @@ func (r *Receiver) Start() {
 	r.watcher.localQueue.Store(queue)
 	go func() {
 		defer close(stopped)
+		var monitor sync.WaitGroup
+		defer monitor.Wait()
+		monitor.Go(func() { wake.Every(ctx, departureCheckInterval, func(context.Context) { r.checkDepartures(queue) }) })
 		r.run(r.watcher.Tenant.Mark(callctx.InBackground(ctx)), queue)
 	}()
+}
+
+// checkDepartures reports a loss to the queue if events may have been lost with an instance of their publisher.
+func (r *Receiver) checkDepartures(q *eventQueue) {
+	hub := r.watcher.hub
+	for module := range hub.fanouts {
+		if fanout := hub.fanoutTo(r.watcher, module); fanout != nil && fanout.departures.check(hub.sourcesOf(module)) {
+			q.reportLoss(loss{everyone: {}})
+		}
+	}
 }
 
 // Stop discards the queued events. If a handler function is running, Stop cancels its context, and waits until it returns or ctx ends.
@@ -134,11 +157,11 @@ func (r *Receiver) run(ctx context.Context, q *eventQueue) {
 			case <-q.ready:
 			case <-ctx.Done():
 			}
-		case r.callWatchers(ctx, list[0].Topic, list[0]):
+		case r.callWatchers(ctx, list[0].Topic, list[0].Event):
 			handled.Inc()
 			q.markFinished(1)
 		default:
-			r.notifyOfLoss(ctx, r.watcher.ownerOf(list[0]))
+			r.notifyOfLoss(ctx, r.watcher.ownerOf(list[0].Event))
 			q.countDropped(1, dropFailed)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/balance"
 )
 
@@ -18,6 +17,8 @@ const missedRetention = time.Hour
 type eventFanout struct {
 	module  string
 	watcher *watchingModule
+	// departures observes the publishing module on other nodes, for the receiving module's instance on this node.
+	departures *departureMonitor
 
 	mu sync.Mutex
 	// senders holds one sender for each other node that runs the receiving module, keyed by node name. It is nil before open and after
@@ -43,21 +44,41 @@ func (r *eventFanout) open() {
 	}
 }
 
-// publish queues an event for every instance of the receiving module. It never waits for a receiver or for the network, because it
-// runs right after a commit and would delay the database's next write.
-func (r *eventFanout) publish(e *model.Event) {
-	if q := r.watcher.localQueue.Load(); q != nil {
+// publish queues an event for every instance of the receiving module, except those on the skipped nodes. It never waits for a receiver or
+// for the network, because it runs right after a commit and would delay the database's next write.
+func (r *eventFanout) publish(e event, skippedNodes map[string]bool) {
+	if q := r.watcher.localQueue.Load(); q != nil && !r.watcher.repeats.isRepeat(e) {
 		q.push(e)
 	}
+	r.forEachRemoteQueue(skippedNodes, func(q *eventQueue) { q.push(e) })
+}
+
+// reportLoss notifies the instances that publish would reach that they have missed unknown events.
+func (r *eventFanout) reportLoss(skippedNodes map[string]bool) {
+	report := func(q *eventQueue) { q.reportLoss(loss{everyone: {}}) }
+	if q := r.watcher.localQueue.Load(); q != nil {
+		report(q)
+	}
+	r.forEachRemoteQueue(skippedNodes, report)
+}
+
+func (r *eventFanout) forEachRemoteQueue(skippedNodes map[string]bool, do func(*eventQueue)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.refreshSenders()
+	for node, l := range r.senders {
+		if !skippedNodes[node] {
+			do(l.queue)
+		}
+	}
+}
+
+// refreshSenders calls updateSenders if the instances may have changed. The caller holds mu.
+func (r *eventFanout) refreshSenders() {
 	select {
 	case <-r.instancesChanged:
 		r.updateSenders()
 	default:
-	}
-	for _, l := range r.senders {
-		l.queue.push(e)
 	}
 }
 
@@ -99,12 +120,15 @@ func (r *eventFanout) startSender(instance balance.Instance) *instanceSender {
 }
 
 // close stops sending to other nodes, and waits for the sending goroutines. They may still send their queued events until ctx ends.
-func (r *eventFanout) close(ctx context.Context) {
+// If confirmsStop is false, the instances will assume a loss.
+func (r *eventFanout) close(ctx context.Context, confirmsStop bool) {
 	r.mu.Lock()
+	r.refreshSenders()
 	links := r.senders
 	r.senders, r.instancesChanged = nil, nil
 	r.mu.Unlock()
 	for _, l := range links {
+		l.confirmsStop = confirmsStop
 		close(l.closing)
 		defer context.AfterFunc(ctx, l.cancel)()
 	}

@@ -25,6 +25,7 @@ import (
 	"holon/transport/runtime/peers/mesh"
 	"holon/transport/runtime/peers/trust"
 	"holon/transport/runtime/peers/wire"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 
@@ -38,37 +39,43 @@ var (
 // missedMarker represents a call of delivery.Missed among the numbers that a node has received.
 const missedMarker = -1
 
-// cluster creates nodes with real sockets and certificates. It is also the sd.Instancer of the watching module, eye.
+// cluster creates nodes with real sockets and certificates.
 type cluster struct {
 	t         *testing.T
 	authority *trust.Authority
-
-	mu        sync.Mutex
-	listeners []chan<- sd.Event
+	// instancers has the service discovery of the watching module, eye, and of the publishing module, sky.
+	instancers map[string]*instancer
 }
 
 func newCluster(t *testing.T) *cluster {
 	authority, err := trust.NewAuthority("test")
 	require.NoError(t, err)
-	return &cluster{t: t, authority: authority}
+	return &cluster{t: t, authority: authority, instancers: map[string]*instancer{"eye": {}, "sky": {}}}
 }
 
-func (c *cluster) Register(ch chan<- sd.Event) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.listeners = append(c.listeners, ch)
+type instancer struct {
+	mu        sync.Mutex
+	listeners []chan<- sd.Event
 }
-func (c *cluster) Deregister(chan<- sd.Event) {}
-func (c *cluster) Stop()                      {}
 
-// setInstances makes the given nodes the instances of eye, and waits until the node "to" has seen the change.
-func (c *cluster) setInstances(w *node, eyes ...*node) {
+func (i *instancer) Register(ch chan<- sd.Event) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.listeners = append(i.listeners, ch)
+}
+func (i *instancer) Deregister(chan<- sd.Event) {}
+func (i *instancer) Stop()                      {}
+
+// setInstances makes the given nodes the instances of eye, and waits until the node w has seen the change.
+func (c *cluster) setInstances(w *node, eyes ...*node) { c.setInstancesOf("eye", w, eyes...) }
+
+func (c *cluster) setInstancesOf(module string, w *node, nodes ...*node) {
 	var instances []string
-	for _, n := range eyes {
+	for _, n := range nodes {
 		instances = append(instances, n.instance)
 	}
-	_, changed := w.hub.Remote.Instances("eye")
-	for _, ch := range c.listeners {
+	_, changed := w.hub.Remote.Instances(module)
+	for _, ch := range c.instancers[module].listeners {
 		ch <- sd.Event{Instances: instances}
 	}
 	<-changed
@@ -81,17 +88,17 @@ type node struct {
 	received chan int
 }
 
-// startNode starts a node whose certificate names the given module.
-func (c *cluster) startNode(name, module string) *node {
+// startNode starts a node whose certificate names the given modules.
+func (c *cluster) startNode(name string, modules ...string) *node {
 	t, log := c.t, slog.New(slog.DiscardHandler)
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	n := &node{metrics: prometheus.NewRegistry(), instance: balance.Instance{ID: name + "~boot", Addr: ln.Addr().String()}.String(), received: make(chan int)}
-	auth, err := trust.NewPeerAuth(trust.Issued(c.authority, trust.Subject{Node: name, Modules: []string{module}}), false)
+	auth, err := trust.NewPeerAuth(trust.Issued(c.authority, trust.Subject{Node: name, Modules: modules}), false)
 	require.NoError(t, err)
 	m, err := mesh.New(mesh.Params{
-		Name: name, Boot: "boot", Contracts: []contract.Contract{{Module: "eye"}}, Trust: auth, Log: log, Metrics: n.metrics,
-		Cluster: func() string { return "test" }, Instancer: func(string) sd.Instancer { return c },
+		Name: name, Boot: "boot", Contracts: []contract.Contract{{Module: "eye"}, {Module: "sky"}}, Trust: auth, Log: log, Metrics: n.metrics,
+		Cluster: func() string { return "test" }, Instancer: func(module string) sd.Instancer { return c.instancers[module] },
 	})
 	require.NoError(t, err)
 	d, err := dispatch.New(dispatch.Params{Log: log, Metrics: n.metrics, Remote: m.Remote()})
@@ -104,7 +111,7 @@ func (c *cluster) startNode(name, module string) *node {
 	require.NoError(t, m.Attach(d, nil, 0))
 	m.Listen(ln, func(error) {})
 	m.Remote().Start()
-	n.hub.StartSending("sky")
+	n.hub.StartSending(t.Context(), "sky", nil)
 	t.Cleanup(func() {
 		n.hub.StopSending(context.Background(), "sky")
 		m.Remote().Stop()
@@ -283,7 +290,7 @@ func TestUnreachableInstanceIsNotifiedOfMissedEvents(t *testing.T) {
 	sky.commit(4)
 	sky.hub.StopSending(t.Context(), "sky")
 	eye.hub.Dispatcher.Serve("eye")
-	sky.hub.StartSending("sky")
+	sky.hub.StartSending(t.Context(), "sky", nil)
 	eye.requireReceived(t, missedMarker)
 
 	// The instance rejects events for a moment.
@@ -292,4 +299,28 @@ func TestUnreachableInstanceIsNotifiedOfMissedEvents(t *testing.T) {
 	require.Never(t, func() bool { return sky.hub.FinishedCount() == sky.hub.EnqueuedCount() }, 50*time.Millisecond, 10*time.Millisecond)
 	eye.hub.Dispatcher.Serve("eye")
 	eye.requireReceived(t, 5)
+}
+
+// TestOnlyACrashOfThePublisherIsALoss has two clusters whose publishers leave. The one that stops leaves first.
+func TestOnlyACrashOfThePublisherIsALoss(t *testing.T) {
+	testenv.Deep(t)
+	t.Parallel()
+	start := func() (c *cluster, sky, eye *node) {
+		c = newCluster(t)
+		sky, eye = c.startNode("sky", "sky"), c.startNode("eye", "eye").watch(t)
+		c.setInstances(sky, eye)
+		c.setInstancesOf("sky", eye, sky)
+		return c, sky, eye
+	}
+	stopping, sky, calm := start()
+	crashing, _, notified := start()
+	require.Never(t, func() bool { return len(calm.received) > 0 }, 3*time.Second, time.Second) // the watchers see their publishers
+	stopping.setInstancesOf("sky", calm)
+	sky.hub.StopSending(t.Context(), "sky")
+	crashing.setInstancesOf("sky", notified)
+	notified.requireReceived(t, missedMarker)
+	crashing.setInstancesOf("sky", notified, sky)
+	notified.requireReceived(t, missedMarker)
+	calm.commit(1)
+	calm.requireReceived(t, 1)
 }

@@ -19,7 +19,7 @@
 //
 // The parts share a database (database.go), an eventIDGenerator (ids.go) and a deliveryWriter (deliveries.go). [Arrivals] and
 // [Positions] serve a module's inlets. The functions in offline.go work on an SQLite file that no module has open, such as a backup.
-// [StoredWork] lets a deploy count and change the waiting work.
+// A [Cursor] finds the events of other nodes for watchers. [StoredWork] lets a deploy count and change the waiting work.
 //
 // # Deliveries and retention
 //

@@ -13,7 +13,6 @@ import (
 	"holon/modules/runtime/db/write"
 	"holon/modules/storage"
 	"holon/transport/runtime/delivery/model"
-	"holon/transport/runtime/tracedetail"
 )
 
 // eventStore appends events with their deliveries, reads the pending deliveries, saves their results, and removes expired events.
@@ -73,8 +72,8 @@ func (s *eventStore) Append(ctx context.Context, e *model.Event, subscribers []s
 	return storage.AfterCommit(ctx, func() { committed(deliveries) })
 }
 
-// AppendLast adds an event and its deliveries to the transaction in ctx, for a caller that does not need e.ID. Unlike Append, it
-// assigns the id as late as possible.
+// AppendLast adds an event and its deliveries to the transaction in ctx, for a caller that needs e.ID only after the commit.
+// Unlike Append, it assigns the id as late as possible.
 //
 // On PostgreSQL that is at the commit, when the transaction already holds its locks. Events with the same key therefore get their ids
 // in commit order.
@@ -87,13 +86,10 @@ func (s *eventStore) AppendLast(ctx context.Context, e *model.Event, subscribers
 	}
 	stored := cloneEvent(e)
 	stored.ID = ""
-	if notify := committed; tracedetail.Wanted(ctx) { // the request's trace needs the id after all
-		committed = func(deliveries []model.Delivery) {
-			e.ID = stored.ID
-			notify(deliveries)
-		}
-	}
-	return s.appendAtCommit(ctx, stored, lazyEventID{s.ids, stored}, subscribers, committed)
+	return s.appendAtCommit(ctx, stored, lazyEventID{s.ids, stored}, subscribers, func(deliveries []model.Delivery) {
+		e.ID = stored.ID
+		committed(deliveries)
+	})
 }
 
 // appendAtCommit inserts an event and its deliveries on PostgreSQL, in the same round trip as the commit. The deliveries then get

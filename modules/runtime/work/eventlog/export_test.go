@@ -24,6 +24,12 @@ func MinIDAt(t time.Time) string { return minEventIDAt(t) }
 // SetClock gives a log another clock.
 func SetClock(l *Log, now func() time.Time) { l.db.now = now }
 
+// Backdate makes a cursor with a position act as if that had been taken earlier, before any event.
+func (c *Cursor) Backdate(by time.Duration) { c.floor = floorAt(time.Now().UnixMicro(), by) }
+
+// Buckets returns how many buckets a cursor remembers.
+func (c *Cursor) Buckets() int { return len(c.buckets) }
+
 // ChangeBatchSize limits the deliveries that an operator's command changes in one transaction.
 const ChangeBatchSize = changeBatchSize
 

@@ -86,6 +86,16 @@ var operations = []operation{
 		l.need(l.ports.Poller.LastID(ctx))
 		l.need(eventlog.HasNothingNew(ctx, l.Log))
 	}},
+	{name: "find new events for watchers", onlyOnServer: true, run: func(ctx context.Context, l *agedLog) {
+		var c eventlog.Cursor
+		for range 3 {
+			ids, _, err := l.NewEventIDs(ctx, &c, []string{created})
+			require.NoError(l.t, err)
+			_, _, err = l.LoadForWatchers(ctx, ids)
+			require.NoError(l.t, err)
+			publishOne(ctx, l)
+		}
+	}},
 	{name: "end a lease", onlyOnServer: true, run: func(ctx context.Context, l *agedLog) { l.need(l.ports.Poller.EndLease(ctx, "b")) }},
 	{name: "poll from the beginning", onlyOnServer: true, prepare: publishOne, run: func(ctx context.Context, l *agedLog) {
 		open, _, err := l.ports.Poller.Poll(ctx, model.Poll{Subscriber: mailer, Shards: []int64{model.ShardOf(rareKey)}, Limit: 100, Events: true})

@@ -11,8 +11,13 @@ import (
 //
 // pg_locks lists the locks of the whole server, so it is not read if the parameter horizon, of the epoch $4, has reached the last id.
 func writersSQL(relation, lastID, horizon string) string {
+	return lockHoldersSQL(relation, `(`+lastID+`, last.epoch) <> (`+horizon+`::bigint, $4::text)`)
+}
+
+// lockHoldersSQL returns a subquery for the transactions that write to a relation, or wait to. It finds none if the condition is false.
+func lockHoldersSQL(relation, condition string) string {
 	return `SELECT virtualtransaction FROM pg_locks
-		WHERE (` + lastID + `, last.epoch) <> (` + horizon + `::bigint, $4::text) AND relation = '` + relation + `'::regclass AND mode = 'RowExclusiveLock'
+		WHERE ` + condition + ` AND relation = '` + relation + `'::regclass AND mode = 'RowExclusiveLock'
 			AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
 }
 

@@ -16,10 +16,19 @@ import (
 // eventIDGenerator assigns the ids of events and timers.
 type eventIDGenerator struct {
 	db *database
-	// mu guards the field sequence on PostgreSQL. SQLite needs no lock: it generates ids only while the database opens and inside
+	// mu guards the fields below on PostgreSQL. SQLite needs no lock: it generates ids only while the database opens and inside
 	// write transactions, which run one at a time.
 	mu       sync.Mutex
 	sequence uuidSequence
+	// clockLag is how far this node's clock is behind that of the PostgreSQL server. It is measured only while a [Cursor] is in use.
+	clockLag time.Duration
+}
+
+// followServerClock keeps the time in new ids from lying before the server's time, where the cursors of other nodes do not search.
+func (g *eventIDGenerator) followServerClock(serverTime time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.clockLag = max(serverTime.Sub(g.db.now()), 0)
 }
 
 // next returns the id for a new event or timer.
@@ -28,7 +37,7 @@ func (g *eventIDGenerator) next() string {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 	}
-	return g.sequence.next(g.db.now())
+	return g.sequence.next(g.db.now().Add(g.clockLag))
 }
 
 // lazyEventID is an SQL argument for the id of a new event. The id is generated only when the driver encodes the argument.

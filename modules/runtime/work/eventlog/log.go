@@ -48,7 +48,7 @@ func New(db *moduledb.DB) *Log {
 	d.commitSQL.insertReceipts = d.qualify(insertReceipts.postgres)
 	if d.onPostgres {
 		d.periodicSQL = make(map[*perEngineSQL]string)
-		for _, s := range []*perEngineSQL{upsertHeartbeat, selectLastID, selectHasNothingNew} {
+		for _, s := range []*perEngineSQL{upsertHeartbeat, selectLastID, selectHasNothingNew, selectRecentEvents} {
 			d.periodicSQL[s] = ownschema.Qualify(db.Stats().Server.Schema, s.postgres)
 		}
 	}

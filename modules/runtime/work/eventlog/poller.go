@@ -32,6 +32,12 @@ type deliveryPoller struct {
 	foundStaged chan struct{}
 }
 
+// These are the kinds of the statements that a node's modules send together, at whole seconds and halfway between them.
+const (
+	kindHeartbeat = "relay lease"
+	kindPoll      = "poll"
+)
+
 // These statements return a logState. For a log that is only partly restored, upsertHeartbeat returns NULL, which fails the heartbeat.
 var (
 	selectLastID = logSQL.addForPostgres(`SELECT json_build_object('LastID', (` + lastIDQuery + `), 'FirstStaged', ` + firstStagedSQL("$1", "$2") + `)::text`)
@@ -83,7 +89,7 @@ func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDurati
 	stagedHorizon, _ := p.staged.horizon.lastCommittedOrAbandonedID()
 	// A heartbeat frees no disk space. write.MarkFreeing is used for its other effects: the write runs at READ COMMITTED, so the
 	// heartbeats of different nodes cause no serialization conflict, and it is allowed on a full disk.
-	s, err := p.queryState(write.MarkFreeing(ctx), p.db.Write, "relay lease", upsertHeartbeat, node, leaseDuration.Microseconds(), horizon, epoch,
+	s, err := p.queryState(write.MarkFreeing(ctx), p.db.Write, kindHeartbeat, upsertHeartbeat, node, leaseDuration.Microseconds(), horizon, epoch,
 		timers.from, timers.to, staged.seq, staged.epoch, stagedHorizon)
 	if err != nil {
 		return model.Heartbeat{}, fmt.Errorf("renew the lease of this node's relay: %w", err)
@@ -105,7 +111,7 @@ func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDurati
 // LastID returns the highest id that was assigned to a delivery, committed or not.
 func (p *deliveryPoller) LastID(ctx context.Context) (id int64, err error) {
 	staged := p.staged.current()
-	s, err := p.queryState(ctx, p.db.Read, "poll", selectLastID, staged.seq, staged.epoch)
+	s, err := p.queryState(ctx, p.db.Read, kindPoll, selectLastID, staged.seq, staged.epoch)
 	return s.LastID, wrapError(err, "read the last id of a delivery")
 }
 

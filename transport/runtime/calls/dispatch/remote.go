@@ -172,6 +172,9 @@ func (r *Remote) States(module string) []State {
 	return out
 }
 
+// Self returns the ID that this node's instances have on other nodes.
+func (r *Remote) Self() string { return r.params.Self }
+
 // Instances returns a module's instances on other nodes, and a channel that is closed when they may have changed.
 func (r *Remote) Instances(module string) (_ []balance.Instance, changed <-chan struct{}) {
 	m := r.modules[module]
