@@ -33,8 +33,6 @@ type NodeCounters struct {
 	ParkedRuns map[string]int `json:"parked_runs,omitempty"`
 	// FailingRuns counts the runs that retry a step after an error, by module.
 	FailingRuns map[string]int `json:"failing_runs,omitempty"`
-	// Unjoined lists the modules whose events watchers miss, because some of their replicas are not in the cluster.
-	Unjoined []UnjoinedReplicas `json:"unjoined,omitempty"`
 	// StartedAfterCrash is true if the node's previous process ended without an orderly stop.
 	StartedAfterCrash bool `json:"started_after_crash,omitempty"`
 	Brokers

@@ -35,8 +35,7 @@ type clusterMembership struct {
 		Withdraw(module string)
 		Events() *delivery.Admin
 	}
-	calls    *dispatch.Dispatcher
-	unjoined *unjoinedMonitor
+	calls *dispatch.Dispatcher
 	// fail stops the node with an error.
 	fail func(error)
 	// checkOpenFiles logs a warning if modules that have moved to this node may run out of file descriptors.
@@ -110,7 +109,6 @@ func (m *clusterMembership) join(ctx context.Context) error {
 	if at := m.opener.Ports.All()["node"]; s.Config.InsecureNetwork && !terminal.IsLoopback(at) {
 		m.watchers.Go(func() { m.repeatInsecureWarning(inCluster, at) })
 	}
-	m.watchers.Go(func() { m.unjoined.run(inCluster) })
 	m.watchers.Go(m.renewer.Run)
 	return nil
 }

@@ -101,11 +101,8 @@ func (p *nodeComponents) wire(ctx context.Context) error {
 	renewer := &credentials.CertificateRenewer{
 		Credentials: p.setup.credentials, Settings: s, NodeDir: p.setup.nodeDir, Cluster: net.cluster, SawNewAuthority: net.peerAuth.SawUnknownAuthority, CloseUntrustedPeers: net.closeUntrustedConns, Log: p.log,
 	}
-	unjoined := &unjoinedMonitor{
-		modules: s.Program.Modules, replicas: func() map[string][]string { return g.Host.Events().OtherReplicas() }, view: net.cluster.View, log: p.log,
-	}
 	p.membership = &clusterMembership{
-		network: net, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, unjoined: unjoined, fail: p.fail, log: p.log,
+		network: net, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: p.fail, log: p.log,
 		checkOpenFiles: func() { p.publicPort.WarnIfFileLimitTooLow(p.filesNeededByModules()) },
 	}
 	if p.continuousBackup, err = p.newContinuousBackup(); err != nil {
@@ -118,7 +115,7 @@ func (p *nodeComponents) wire(ctx context.Context) error {
 	brokers := &adminapi.BrokerStatusReporter{Node: p.identity.Name, Placement: s.Placement(), Host: g.Host}
 	declared := kernel.Declare(s.Program.Modules)
 	p.moduleReporter = &adminapi.ModuleStatusReporter{
-		Host: g.Host, Brokers: brokers.Report, Statuses: g.StatusTable, Log: p.log, SharesCommits: declared.SharesCommits, Unjoined: unjoined.report,
+		Host: g.Host, Brokers: brokers.Report, Statuses: g.StatusTable, Log: p.log, SharesCommits: declared.SharesCommits,
 	}
 	p.backups, err = ondemand.NewManager(ondemand.Params{
 		Node: p.identity, Folder: p.setup.nodeDir, Stores: g.Host.Stores, Ready: p.state.Ready, MinFree: int64(s.Config.Data.MinFree), Log: p.log,
@@ -180,7 +177,7 @@ func (p *nodeComponents) newAdminAPI(peers admin.PeerClient, probes *adminapi.Pr
 	services := &adminapi.RegistryHandler{Client: g.AdminClients.registry, Local: g.Registry.Load, Modules: s.Program.Modules, State: p.state}
 	counter := &livemap.CounterCollector{
 		Node: p.identity, Uptime: p.state.Uptime, Calls: g.Calls, Events: g.Host.Events, Brokers: p.moduleReporter.Brokers, Guards: g.Guards, API: g.API, Routes: g.Routes,
-		Moves: p.moves.Tracker.Unfinished, Host: g.Host, StartedAfterCrash: p.setup.nodeDir.PreviousRunCrashed, Unjoined: p.moduleReporter.Unjoined,
+		Moves: p.moves.Tracker.Unfinished, Host: g.Host, StartedAfterCrash: p.setup.nodeDir.PreviousRunCrashed,
 	}
 	monitor := &livemap.Monitor{
 		Node: p.identity, Modules: s.Program.Modules, Cluster: net.cluster, LocalCounters: counter.Collect, PeerCounters: peers.Counters, Advice: nodes.CommandSuggester(), Log: p.log,

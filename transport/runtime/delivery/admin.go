@@ -83,18 +83,6 @@ func (a *Admin) RelayStates() []relay.RelayState {
 	return out
 }
 
-// OtherReplicas returns the other nodes that deliver from the same database, for each module of this node that has any. A node is named
-// by its OutboxParams.Boot. It counts from the start of its relays until it drains or stops, or for three seconds after a crash.
-func (a *Admin) OtherReplicas() map[string][]string {
-	out := make(map[string][]string)
-	for _, o := range a.outboxes {
-		if boots, _ := o.relay.OtherReplicas(); len(boots) > 0 {
-			out[o.module] = boots
-		}
-	}
-	return out
-}
-
 // Traffic returns how many events have been delivered and how many are waiting, for each module of this node and each subscriber. It
 // is cheap enough to call every second.
 func (a *Admin) Traffic() []relay.Traffic {

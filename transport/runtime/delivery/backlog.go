@@ -129,7 +129,7 @@ func (c *backlogCounter) run(ctx context.Context) {
 			duration -= wake.MaxTogetherDelay
 		}
 		outage.RecordResult(ctx, "could not count the backlog", err)
-		if _, knowsReplicas := c.relay.OtherReplicas(); knowsReplicas && !hasWarned {
+		if c.relay.KnowsReplicas() && !hasWarned {
 			hasWarned = true
 			c.warnOfUnknownSubscribers()
 		}

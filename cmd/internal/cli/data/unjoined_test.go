@@ -25,8 +25,7 @@ func TestOperatorSeesAnUnjoinedReplica(t *testing.T) {
 	t.Parallel()
 	shop := noting("shop", 100)
 	noted := kernel.Open(shop).Public[0].(contract.Topic[note])
-	invite := modules.New(contract.Contract{Module: "invite"}, modules.Job(noted, func(context.Context, note) error { return nil }),
-		modules.Watch(noted, func(context.Context, note) {}))
+	invite := modules.New(contract.Contract{Module: "invite"}, modules.Job(noted, func(context.Context, note) error { return nil }))
 	joined := operator{t: t, dir: t.TempDir(), program: program.Program{Name: "holon", Version: "0.1.0", Modules: kernel.OpenAll(shop, invite)}}
 	alone := operator{t: t, dir: t.TempDir(), program: joined.program}
 	database := postgrestest.Database(t)
@@ -52,11 +51,4 @@ func TestOperatorSeesAnUnjoinedReplica(t *testing.T) {
 		var out liveOutput
 		return alone.run(t.Context(), "describe", &out) == exit.OK && !strings.Contains(out.String(), "have been waiting")
 	}, time.Minute, 20*time.Millisecond, "the unjoined replica leaves the subscriber to the other")
-
-	const loss = `live updates are lost: watchers \(module invite\) .* --join .* 1 replica of shop has not joined this cluster`
-	for o, log := range map[*operator]*liveOutput{&joined: joinedLog, &alone: aloneLog} {
-		o.await(log.String, `watchers miss events.* of=shop replicas=1 .*module invite`)
-		o.sees("describe --cluster", loss)
-		o.sees("top --once -o json", loss)
-	}
 }

@@ -40,8 +40,6 @@ type ModuleStatusReporter struct {
 	Log      *slog.Logger
 	// SharesCommits reports whether a module declares modules.SharedCommits.
 	SharesCommits func(module string) bool
-	// Unjoined returns the replicas whose events this cluster's watchers miss.
-	Unjoined func() []admin.UnjoinedReplicas
 }
 
 // Report fills in the fields of out that describe modules, events, brokers and the disk. faults has the errors of the readiness check,
@@ -68,11 +66,6 @@ func (r *ModuleStatusReporter) Report(ctx context.Context, out *admin.NodeStatus
 		m.Problems = append(m.Problems, scheduleProblems(s.Module, out.Node, failedSchedules)...)
 		if n := parkedRuns[s.Module]; n > 0 {
 			m.Problems = append(m.Problems, terminal.Plural(n, "run of its flows is", "runs of its flows are")+" parked: holon flows ls --status parked")
-		}
-		for _, u := range r.Unjoined() {
-			if u.Module == s.Module {
-				m.Problems = append(m.Problems, u.Describe())
-			}
 		}
 		m.Healthy = len(m.Problems) == 0
 		if !isStorageTimeout(faults[s.Module]) {

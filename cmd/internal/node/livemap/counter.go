@@ -28,8 +28,6 @@ type CounterCollector struct {
 	StartedAfterCrash bool
 	// Moves returns the unfinished moves of modules to and from this node. The field may be nil.
 	Moves func() []admin.Move
-	// Unjoined returns the replicas whose events this cluster's watchers miss. The field may be nil.
-	Unjoined func() []admin.UnjoinedReplicas
 	// API and Routes are nil if the node has no gateway.
 	API    *httpapi.API
 	Routes *edge.Routes
@@ -48,9 +46,6 @@ func (c *CounterCollector) Collect() admin.NodeCounters {
 	}
 	if c.Moves != nil {
 		p.Moves = c.Moves()
-	}
-	if c.Unjoined != nil {
-		p.Unjoined = c.Unjoined()
 	}
 	if c.API != nil {
 		for _, count := range c.API.Counts() {

@@ -184,7 +184,7 @@ func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *mapS
 	snap.Moves = describeActiveMoves(moves)
 	snap.Problems = slices.Concat(findProblems(m.Modules, m.moduleHistory.missingSinceByModule(), nodes, snap.Edges, m.Advice),
 		workProblems(snap.Work, m.Advice), moveProblems(moves, m.Advice), scheduleProblems(nodes, m.Advice), canaryProblems(nodes, m.Advice),
-		brokerProblems(snap.Brokers, m.Advice), unjoinedProblems(nodes, m.Advice))
+		brokerProblems(snap.Brokers, m.Advice))
 	SuggestMoveCommands(snap.Problems, moves, m.Advice)
 	for _, n := range nodes {
 		m.incidents.recordCounters(n, now)

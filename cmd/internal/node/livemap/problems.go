@@ -139,20 +139,6 @@ func scheduleProblems(nodes []nodeSample, suggester CommandSuggester) (out []adm
 	return out
 }
 
-// unjoinedProblems returns a problem for each module whose events watchers miss, because some of its replicas are not in the cluster.
-func unjoinedProblems(nodes []nodeSample, suggester CommandSuggester) (out []admin.ClusterProblem) {
-	isReported := make(map[string]bool) // by module, because each of its nodes finds the same replicas
-	for _, n := range nodes {
-		for _, u := range cmp.Or(n.counters, new(admin.NodeCounters)).Unjoined {
-			if !isReported[u.Module] {
-				isReported[u.Module] = true
-				out = append(out, admin.ClusterProblem{Text: u.Describe(), Since: u.Since, Command: suggester.Program + " members"})
-			}
-		}
-	}
-	return out
-}
-
 // canaryProblems returns a problem for each canary version that gets no traffic because it failed too often. If several nodes report
 // the version, the problem shows the first node's reason.
 func canaryProblems(nodes []nodeSample, suggester CommandSuggester) (out []admin.ClusterProblem) {

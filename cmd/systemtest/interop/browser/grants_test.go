@@ -58,6 +58,38 @@ func TestGrants(t *testing.T) {
 	})
 }
 
+// TestLiveUpdatesOnUnjoinedReplicas opens the page on each of two replicas that share only their database. Each page shows the other's draft.
+func TestLiveUpdatesOnUnjoinedReplicas(t *testing.T) {
+	t.Parallel()
+	program := nodetest.Build(t, "docs/examples/grants")
+	database := postgrestest.Database(t)
+	program.Run(t, "db", "init", database)
+	var tabs []*tab
+	for _, name := range []string{"a", "b"} {
+		n := program.Start(t, t.TempDir(), "--name", name, "--database", database)
+		if len(tabs) == 0 {
+			(&node{Node: n}).post(t, "/users", "", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`)
+		}
+		b := openGrants(t, strings.Replace(n.URL, "127.0.0.1", "south.localhost", 1))
+		b.fillForm("#sign-in", "email", "ada@example.com", "password", "correct horse")
+		b.clickSelector("#sign-in button")
+		b.awaitText("#live", "live")
+		// The page also loads its list when it reconnects, which must not pass for a live update.
+		evalJS[any](b, `window.reconnects = 0
+			new MutationObserver(() => reconnects++).observe(document.querySelector('#live'), {childList: true})`)
+		tabs = append(tabs, b)
+	}
+	for i, b := range tabs {
+		title := fmt.Sprint("Draft on replica ", i)
+		b.clickSelector("#new")
+		b.fillForm("#proposal", "title", title, "summary", "We build a model with the pupils.", "euros", "100")
+		b.clickSelector("#proposal button")
+		other := tabs[1-i]
+		other.awaitText("#applications", title)
+		require.Zero(t, evalJS[int](other, "reconnects"))
+	}
+}
+
 // walkThroughGrants uses the site of the foundation south as an applicant and as a member of the staff. address is the gateway's URL,
 // and userNode runs the user module.
 func walkThroughGrants(t *testing.T, address string, userNode *nodetest.Node) {

@@ -282,15 +282,10 @@ func (r *Relay) NodesMissingFromBacklogEstimate() int {
 	return r.coordinator.nodesMissingFromBacklogEstimate()
 }
 
-// OtherReplicas returns the Config.Boot of the other nodes that deliver from the log. ok is false if they are not known now.
-func (r *Relay) OtherReplicas() (boots []string, ok bool) {
-	all, ok := r.coordinator.replicas()
-	for _, l := range all {
-		if l.id != r.cfg.Boot {
-			boots = append(boots, l.id)
-		}
-	}
-	return slices.Compact(boots), ok
+// KnowsReplicas reports whether this node knows now which nodes deliver from the log.
+func (r *Relay) KnowsReplicas() bool {
+	_, ok := r.coordinator.replicas()
+	return ok
 }
 
 // IsKnownToAnyReplica reports whether this node has a subscriber, or another node that delivers from the log says that it has.
