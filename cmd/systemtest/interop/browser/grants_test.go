@@ -58,7 +58,8 @@ func TestGrants(t *testing.T) {
 	})
 }
 
-// TestLiveUpdatesOnUnjoinedReplicas opens the page on each of two replicas that share only their database. Each page shows the other's draft.
+// TestLiveUpdatesOnUnjoinedReplicas opens the page on each of two replicas that share only their database. Each page must show the
+// other's draft.
 func TestLiveUpdatesOnUnjoinedReplicas(t *testing.T) {
 	t.Parallel()
 	program := nodetest.Build(t, "docs/examples/grants")

@@ -93,7 +93,7 @@ var operations = []operation{
 			require.NoError(l.t, err)
 			_, _, err = l.LoadForWatchers(ctx, ids)
 			require.NoError(l.t, err)
-			publishOne(ctx, l)
+			l.publish(l.t, ctx, order(created, 7))
 		}
 	}},
 	{name: "end a lease", onlyOnServer: true, run: func(ctx context.Context, l *agedLog) { l.need(l.ports.Poller.EndLease(ctx, "b")) }},
