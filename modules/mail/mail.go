@@ -18,9 +18,9 @@ type Sender interface {
 	// the message. Under holon dev and in tests, a node without a server writes a file into the folder mail of its data dir instead.
 	//
 	// Return the error from your job or step, which then does the right thing:
-	//   - It waits after status.Unavailable, which means that the server is down or not set up.
+	//   - It waits after status.Unavailable, which means that the server is down, refuses for now, or blames the account.
 	//   - It does not try again after [ErrUndeliverable].
-	//   - It counts any other error as a failed attempt.
+	//   - It counts any other error as a failed attempt. After a refusal by the server, its retries take at least a day.
 	//
 	// Send fails inside a transaction, which may run twice or roll back. Its errors quote no recipient and no password.
 	Send(ctx context.Context, m Message) error

@@ -8,9 +8,11 @@ import (
 	"log/slog"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/emersion/go-smtp"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
@@ -145,6 +147,55 @@ func TestRefusedRecipientParksTheJobAtOnce(t *testing.T) {
 	require.Contains(t, parked[0].Reason, "no such mailbox: RECIPIENT-1")
 	n.Stop()
 	require.Contains(t, log.String(), "mail_undeliverable")
+}
+
+// A refusal that does not blame the recipient is tried again for a day. Other mails go out meanwhile.
+func TestRefusedMailIsRetriedForADay(t *testing.T) {
+	t.Parallel()
+	server := smtptest.Start(t, smtptest.Config{Refuse: func(m smtptest.Message) error {
+		if m.To == "ada@example.com" {
+			return nil
+		}
+		return &smtp.SMTPError{Code: 554, Message: "spam"}
+	}})
+	n, p := startParty(t, modulestest.InProcess, nil, modulestest.MailServer(server.Addr, "host@example.com"), modulestest.AllowParkedRuns())
+	requireState := func(parkedJobs int, isRunOpen bool) {
+		t.Helper()
+		parked, err := n.Events().List(t.Context(), model.Filter{State: model.Parked})
+		require.NoError(t, err)
+		require.Len(t, parked, parkedJobs)
+		state, err := remind.State(t.Context(), p.runs, "max@example.com")
+		require.NoError(t, err)
+		require.Equal(t, isRunOpen, state.Status == steps.Waiting, state.Status)
+	}
+	p.invite(t, "max@example.com")
+	p.remind(t, guest{Email: "max@example.com"})
+	n.Advance(t, 24*time.Hour)
+	requireState(0, true)
+	p.invite(t, "ada@example.com")
+	require.Equal(t, "ada@example.com", server.Next(t).To)
+	n.Advance(t, 7*time.Hour)
+	requireState(1, false)
+}
+
+func TestDeferredMailWaitsAlone(t *testing.T) {
+	t.Parallel()
+	var isDeferred atomic.Bool
+	isDeferred.Store(true)
+	server := smtptest.Start(t, smtptest.Config{Refuse: func(m smtptest.Message) error {
+		if m.To == "max@example.com" && isDeferred.Load() {
+			return &smtp.SMTPError{Code: 451, Message: "greylisted"}
+		}
+		return nil
+	}})
+	withoutRetries := modulestest.Delivery(func(s *model.Settings) { s.Retry = []time.Duration{} })
+	n, p := startParty(t, modulestest.InProcess, nil, modulestest.MailServer(server.Addr, "host@example.com"), withoutRetries)
+	p.invite(t, "max@example.com")
+	n.Advance(t, 0)
+	p.invite(t, "ada@example.com")
+	require.Equal(t, "ada@example.com", server.Next(t).To)
+	isDeferred.Store(false)
+	require.Equal(t, "max@example.com", server.Next(t).To)
 }
 
 func TestUndeliverableMailOfAFinalStepParksItsRun(t *testing.T) {

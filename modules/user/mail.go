@@ -45,6 +45,6 @@ type Mail struct {
 type Sender interface {
 	// Send delivers one mail, and returns nil once the mail service has accepted it. Send must return when ctx ends. After an error,
 	// the module sends the mail again later, with a newly generated link. Wrap mail.ErrUndeliverable
-	// to prevent that retry.
+	// to prevent that retry. The retries end after a day, but an error with the code status.Unavailable is retried without end.
 	Send(ctx context.Context, m Mail) error
 }

@@ -6,6 +6,7 @@ import (
 
 	"holon/modules/mail"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
 )
 
@@ -24,7 +25,10 @@ func undeliverable(cause error) error {
 	return status.From(mail.ErrUndeliverable).WithCause(fmt.Errorf("%w; %w", cause, events.ErrPermanent))
 }
 
-// unavailable returns the error for a fault that affects all messages. Jobs and steps then wait, and count no failed attempt.
+// refused returns the error for a refusal that may or may not last. Jobs and steps then try again for a day.
+func refused(cause error) error { return fmt.Errorf("%w; %w", cause, model.ErrRetrySlowly) }
+
+// unavailable returns the error for a fault of the server or the account. Jobs and steps then wait, and count no failed attempt.
 func unavailable(cause error) error {
 	return status.New(status.Unavailable, "mail_server_unavailable", "the mail server takes no mail now").WithCause(cause)
 }

@@ -15,13 +15,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/emersion/go-smtp"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"holon/modules/mail"
 	"holon/modules/runtime/messaging/mailer"
 	"holon/modules/runtime/messaging/mailer/smtptest"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
 )
 
@@ -102,44 +102,49 @@ func TestSMTP(t *testing.T) {
 	}
 }
 
+// The server does not announce ENHANCEDSTATUSCODES, and writes any enhanced code as a part of its text.
 func TestOnlyARefusedRecipientIsUndeliverable(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		code                            int
-		status                          smtp.EnhancedCode
-		afterDot, undeliverable, outage bool
-	}{
-		"unknown mailbox":                 {code: 550, status: smtp.EnhancedCode{5, 1, 1}, undeliverable: true},
-		"unknown mailbox after the dot":   {code: 550, status: smtp.EnhancedCode{5, 1, 1}, afterDot: true, undeliverable: true},
-		"unknown domain":                  {code: 550, status: smtp.EnhancedCode{5, 1, 2}, undeliverable: true},
-		"malformed recipient":             {code: 501, status: smtp.EnhancedCode{5, 1, 3}, undeliverable: true},
-		"mailbox has moved":               {code: 551, status: smtp.EnhancedCode{5, 1, 6}, undeliverable: true},
-		"domain accepts no mail":          {code: 556, status: smtp.EnhancedCode{5, 1, 10}, undeliverable: true},
-		"disabled mailbox":                {code: 550, status: smtp.EnhancedCode{5, 2, 1}, undeliverable: true},
-		"unknown mailbox, for now":        {code: 450, status: smtp.EnhancedCode{5, 1, 1}},
-		"authentication required":         {code: 530, status: smtp.EnhancedCode{5, 7, 0}},
-		"authentication failed":           {code: 535, status: smtp.NoEnhancedCode},
-		"EHLO name rejected":              {code: 504, status: smtp.EnhancedCode{5, 5, 2}},
-		"relay access denied":             {code: 554, status: smtp.EnhancedCode{5, 7, 1}},
-		"unknown mailbox, without status": {code: 550, status: smtp.NoEnhancedCode, undeliverable: true},
-		"unknown sender":                  {code: 550, status: smtp.EnhancedCode{5, 1, 0}},
-		"unknown domain of the sender":    {code: 553, status: smtp.EnhancedCode{5, 1, 8}},
-		"sending quota":                   {code: 550, status: smtp.EnhancedCode{5, 4, 5}, afterDot: true},
-		"sending quota, without status":   {code: 550, status: smtp.NoEnhancedCode, afterDot: true},
-		"server shuts down":               {code: 421, status: smtp.EnhancedCode{4, 3, 2}, outage: true},
-		"local error":                     {code: 451, status: smtp.EnhancedCode{4, 3, 0}, afterDot: true},
+	const undeliverable, waits, isRetried = "undeliverable", "waits", "is retried for a day"
+	for _, c := range []struct{ command, reply, want string }{
+		{"RCPT", "550 5.1.1 <RECIPIENT>: User unknown in relay recipient table", undeliverable},
+		{".", "550 5.1.1 no such mailbox", undeliverable},
+		{"RCPT", "550 5.1.2 unknown domain", undeliverable},
+		{"RCPT", "501 5.1.3 malformed recipient", undeliverable},
+		{"RCPT", "551 5.1.6 the mailbox has moved", undeliverable},
+		{"RCPT", "556 5.1.10 the domain accepts no mail", undeliverable},
+		{"RCPT", "550-5.2.1 disabled\r\n550 5.2.1 mailbox", undeliverable},
+		{"RCPT", "550 No such user here", undeliverable},
+
+		{".", "454 Throttling failure: Daily message quota exceeded", waits},
+		{".", "454 Throttling failure: Maximum sending rate exceeded", waits},
+		{".", "554 Message rejected: Email address is not verified", waits},
+		{"RCPT", "550 relay not permitted", waits},
+		{"RCPT", "550 5.7.1 Relaying denied", waits},
+		{"RCPT", "554 5.7.1 <RECIPIENT>: Relay access denied", waits},
+		{"RCPT", "550-Response: 550 5.1.1 unknown user\r\n550 Sender verify failed", waits},
+		{"RCPT", "530 5.7.0 log in first", waits},
+		{"RCPT", "504 5.5.2 <web>: Helo command rejected", waits},
+		{"RCPT", "553 5.1.8 unknown domain", waits},
+		{"DATA", "550 5.4.5 Daily user sending limit exceeded", waits},
+		{"MAIL", "550 5.1.1 no such mailbox", waits},
+		{"RCPT", "450 4.1.1 no such mailbox, for now", waits},
+		{"RCPT", "421 4.3.2 shutting down", waits},
+
+		{"RCPT", "550 no", isRetried},
+		{"RCPT", "552 5.2.2 mailbox quota exceeded", isRetried},
+		{".", "554 5.7.1 spam", isRetried},
+		{".", "550 unknown user", isRetried},
 	} {
-		t.Run(name, func(t *testing.T) {
+		t.Run(c.command+" "+c.reply, func(t *testing.T) {
 			t.Parallel()
-			reply := &smtp.SMTPError{Code: c.code, EnhancedCode: c.status, Message: name}
-			config := smtptest.Config{RecipientError: reply}
-			if c.afterDot {
-				config = smtptest.Config{Refuse: func(smtptest.Message) error { return reply }}
-			}
-			err := clientOf(smtptest.Start(t, config).Addr).Send(t.Context(), letter)
-			require.ErrorContains(t, err, name)
-			require.Equal(t, c.outage, status.CodeOf(err) == status.Unavailable)
-			require.Equal(t, c.undeliverable, errors.Is(err, mail.ErrUndeliverable))
+			const to = "no.such.user@relay-denied.example"
+			addr := smtptest.StartRefusing(t, c.command, strings.ReplaceAll(c.reply, "RECIPIENT", to))
+			err := clientOf(addr).Send(t.Context(), letterTo(to))
+			require.ErrorContains(t, err, c.reply[:3])
+			require.Equal(t, c.want == undeliverable, errors.Is(err, mail.ErrUndeliverable))
+			require.Equal(t, c.want == waits, status.CodeOf(err) == status.Unavailable)
+			require.Equal(t, c.want == isRetried, errors.Is(err, model.ErrRetrySlowly))
 		})
 	}
 }

@@ -26,10 +26,6 @@ import (
 // respond counts as an outage, and not as a failed attempt.
 const connectTimeout = 15 * time.Second
 
-// recipientRefusals are the enhanced status codes (RFC 3463, RFC 7505) that blame the recipient: no such mailbox, no such domain, bad
-// syntax, moved, a domain that accepts no mail, and a disabled mailbox.
-var recipientRefusals = []string{"5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10", "5.2.1"}
-
 var errRecipientNeedsUTF8 = errors.New("a recipient has non-ASCII characters before the @, and the server does not offer SMTPUTF8")
 
 // qualifiedName matches a host name of two or more labels that is not an IP address.
@@ -52,41 +48,19 @@ func (s smtpServer) send(ctx context.Context, d draft) error {
 	if err == nil {
 		return nil
 	}
-	redacted := errors.New("SMTP server " + s.Addr + ": " + s.redactPassword(redactRecipients(err.Error(), d.recipients())))
+	text := s.redactPassword(redactRecipients(err.Error(), d.recipients()))
+	redacted := errors.New("SMTP server " + s.Addr + ": " + text)
+	r, isRefusal := refusalOf(err, text)
 	switch {
-	case isRecipientFault(err):
+	case errors.Is(err, errRecipientNeedsUTF8), isRefusal && r.blamesRecipient():
 		return undeliverable(redacted)
-	case isOutage(err):
+	case errors.As(err, new(sessionError)), isRefusal && r.isOutage():
 		return unavailable(redacted)
-	default:
+	case isRefusal:
+		return refused(redacted)
+	default: // the server may have accepted the mail, so waiting without end could send it again and again
 		return redacted
 	}
-}
-
-// isOutage reports whether a failure is independent of the message. No other failure may count as an outage, because a job would then
-// wait without end, and delay the other jobs of its topic.
-func isOutage(err error) bool {
-	if refusal, ok := errors.AsType[*gomail.SendError](err); ok {
-		const closingConnection = 421
-		return refusal.Reason == gomail.ErrSMTPMailFrom || refusal.ErrorCode() == closingConnection
-	}
-	return errors.As(err, new(sessionError))
-}
-
-// isRecipientFault reports whether an attempt has failed for good because of the recipient. A 5xx reply alone does not show that:
-// servers also send it for the sender's faults, such as a missing login, a bad EHLO name or an exhausted quota. An operator can mend
-// those, so the mail must be tried again. Without an enhanced status code, 550 to RCPT nearly always means an unknown mailbox.
-func isRecipientFault(err error) bool {
-	refusal, ok := errors.AsType[*gomail.SendError](err)
-	switch {
-	case !ok:
-		return errors.Is(err, errRecipientNeedsUTF8)
-	case refusal.ErrorCode() < 500 || refusal.Reason != gomail.ErrSMTPRcptTo && refusal.Reason != gomail.ErrSMTPDataClose:
-		return false
-	case refusal.EnhancedStatusCode() == "":
-		return refusal.ErrorCode() == 550 && refusal.Reason == gomail.ErrSMTPRcptTo
-	}
-	return slices.Contains(recipientRefusals, refusal.EnhancedStatusCode())
 }
 
 // deliver opens the connection and sends the message.

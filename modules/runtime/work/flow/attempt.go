@@ -148,7 +148,7 @@ func (a attempt) judge(o outcome, now time.Time) stepRecord {
 	case model.IsUnavailable(o.err):
 		s.awaitedService = a.service(e)
 	case s.Failures < len(a.retry):
-		s.Due = now.Add(a.retry[s.Failures])
+		s.Due = now.Add(model.RetryDelaysAfter(model.ReasonFor(o.err), a.retry)[s.Failures])
 		s.Failures++
 	default:
 		s.Failures++

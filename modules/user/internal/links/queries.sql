@@ -4,7 +4,9 @@ VALUES ($1, $2, $3, $4, $5, $6, 0, '', false);
 
 -- name: QueueState :one
 SELECT count(CASE WHEN NOT given_up THEN 1 END) AS waiting, count(CASE WHEN given_up THEN 1 END) AS given_up,
-  CAST(coalesce(min(due_at), 0) AS bigint) AS due_at
+  CAST(coalesce(min(due_at), 0) AS bigint) AS due_at,
+  count(CASE WHEN NOT given_up AND failure <> '' THEN 1 END) AS failing,
+  CAST(coalesce(max(CASE WHEN NOT given_up THEN failure END), '') AS text) AS failure
 FROM mail_queue;
 
 -- name: DueMails :many
@@ -17,10 +19,11 @@ SELECT * FROM mail_queue ORDER BY queued_at DESC LIMIT $1;
 UPDATE mail_queue SET account_id = $1, address = $2, due_at = $3, attempts = $4 WHERE id = $5;
 
 -- name: FailMail :exec
-UPDATE mail_queue SET due_at = $1, failure = $2, given_up = $3 WHERE id = $4 AND attempts = $5;
+UPDATE mail_queue SET due_at = sqlc.arg(due_at), failure = sqlc.arg(failure), given_up = sqlc.arg(given_up), attempts = sqlc.arg(failed_attempts)
+WHERE id = sqlc.arg(id) AND attempts = sqlc.arg(attempts);
 
 -- name: RequeueMails :execrows
-UPDATE mail_queue SET given_up = false, attempts = 0, queued_at = sqlc.arg(now), due_at = sqlc.arg(now)
+UPDATE mail_queue SET given_up = false, attempts = 0, due_at = sqlc.arg(now)
 WHERE given_up AND (account_id = sqlc.arg(account_id) OR sqlc.arg(account_id) = '');
 
 -- name: RemoveMail :exec

@@ -14,6 +14,7 @@ import (
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links/db"
 	"holon/transport/contract"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/wake"
 )
 
@@ -23,8 +24,9 @@ const (
 	// recordTimeout is the timeout for storing the result of an attempt to send a mail. Stopping the worker does not cancel that
 	// write.
 	recordTimeout = 5 * time.Second
-	// maxRetryAge is the age after which a failed mail is no longer retried. The mail then stays in the table for givenUpRetention.
-	maxRetryAge      = 24 * time.Hour
+	// maxAttempts is the number of failed attempts after which a mail is given up. With retryBackoff, they take model.SlowRetryPeriod. The
+	// mail then stays in the table for givenUpRetention.
+	maxAttempts      = 152
 	givenUpRetention = 7 * 24 * time.Hour
 	// pollInterval is how often an idle worker checks the queue for mails that another replica has queued but not sent.
 	pollInterval = 30 * time.Second
@@ -248,17 +250,21 @@ func (w *Worker) recordResult(ctx context.Context, a *sendAttempt, sendErr error
 		w.queue.metrics.countMail(kind, outcomeSent)
 		return w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error { return a.recordSent(ctx, q, now) })
 	}
-	row := db.FailMailParams{ID: a.row.ID, Attempts: a.row.Attempts, Failure: a.redactError(sendErr)}
-	log := w.queue.log.With("kind", kind, "user", a.mail.UserID, "attempts", row.Attempts, "err", row.Failure)
+	row := db.FailMailParams{ID: a.row.ID, Attempts: a.row.Attempts, FailedAttempts: a.row.Attempts, Failure: a.redactError(sendErr)}
+	wait := retryBackoff.Delay(int(row.Attempts - 1))
+	if model.IsUnavailable(sendErr) { // an outage uses no attempt, and its waits grow with the mail's age
+		row.FailedAttempts--
+		wait = min(max(now.Sub(a.mail.QueuedAt), retryBackoff.Min), retryBackoff.Max)
+	}
+	log := w.queue.log.With("kind", kind, "user", a.mail.UserID, "attempts", row.FailedAttempts, "err", row.Failure)
 	switch {
 	case stopping:
 		row.DueAt = now.UnixMicro()
-	case errors.Is(sendErr, mail.ErrUndeliverable) || now.Sub(time.UnixMicro(a.row.QueuedAt)) >= maxRetryAge:
+	case errors.Is(sendErr, mail.ErrUndeliverable) || row.FailedAttempts >= maxAttempts:
 		row.DueAt, row.GivenUp = now.Add(givenUpRetention).UnixMicro(), true
 		w.queue.metrics.countMail(kind, outcomeGivenUp)
 		log.ErrorContext(ctx, "mail given up", "hint", "holon user mail lists it, and holon user resend tries again")
 	default:
-		wait := retryBackoff.Delay(int(row.Attempts - 1))
 		row.DueAt = now.Add(wait).UnixMicro()
 		w.queue.metrics.countMail(kind, outcomeFailed)
 		log.WarnContext(ctx, "mail not sent", "retry_in", wait.String())

@@ -38,11 +38,14 @@ func TestRetriesAndGivingUp(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, state.Valid, "the mail may have arrived in spite of the error")
 
-	r.pass(24 * time.Hour)
 	r.send = func(context.Context, user.Mail) error { panic("a fault of the program") }
-	require.Len(t, r.deliver(), 1)
+	for r.queue().GivenUp == 0 {
+		r.pass(10 * time.Minute)
+		require.Len(t, r.deliver(), 1)
+	}
+	require.InDelta(t, 24.1, time.Duration(r.elapsed.Load()).Hours(), 0.1)
 	require.Equal(t, user.MailQueue{GivenUp: 1, Items: []user.QueuedMail{{
-		Kind: user.MailVerification, To: "ada@example.com", QueuedAt: (&testEnv{}).now(), Attempts: 11, Error: "panic: a fault of the program",
+		Kind: user.MailVerification, To: "ada@example.com", QueuedAt: (&testEnv{}).now(), Attempts: 152, Error: "panic: a fault of the program",
 	}}}, r.queue())
 
 	r.send = func(context.Context, user.Mail) error { return mail.ErrUndeliverable }
@@ -61,13 +64,45 @@ func TestRetriesAndGivingUp(t *testing.T) {
 		}
 	}
 	require.Equal(t, map[string]float64{
-		"holon_user_mails_total verification failed": 10, "holon_user_mails_total verification given_up": 1, "holon_user_mails_total reset given_up": 1,
+		"holon_user_mails_total verification failed": 151, "holon_user_mails_total verification given_up": 1, "holon_user_mails_total reset given_up": 1,
 		"holon_user_mails_given_up": 2, "holon_capacity_used  mail_queue": 0, "holon_capacity_limit  mail_queue": 10_000,
 	}, values)
 
 	r.pass(7 * 24 * time.Hour)
 	require.Empty(t, r.deliver())
 	require.Zero(t, r.countRows("mail_queue")+r.countRows("mail_links")+r.countRows("mail_limits"))
+}
+
+func TestLongOutageLosesNoMail(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	r.account("ada@example.com")
+	r.send = func(context.Context, user.Mail) error {
+		return status.New(status.Unavailable, "", "the quota is spent")
+	}
+	r.requestToken(r.RequestReset, "ada@example.com")
+	r.pass(48 * time.Hour)
+	require.Len(t, r.deliver(), 1)
+	require.Zero(t, r.queue().GivenUp)
+	require.Zero(t, r.queue().Items[0].Attempts)
+
+	r.send = func(context.Context, user.Mail) error { return errors.New("554 spam") }
+	r.pass(10 * time.Minute)
+	require.Len(t, r.deliver(), 1)
+	require.Zero(t, r.queue().GivenUp, "the day of retries begins after the outage")
+}
+
+func TestResentMailKeepsItsTime(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	r.account("ada@example.com")
+	r.send = func(context.Context, user.Mail) error { return mail.ErrUndeliverable }
+	r.requestToken(r.RequestReset, "ada@example.com")
+	queuedAt := r.now()
+	r.pass(time.Hour)
+	_, err := r.ResendMail(t.Context(), user.ResendMailRequest{})
+	require.NoError(t, err)
+	require.Equal(t, queuedAt, r.deliver()[0].QueuedAt, "a notice names this time as that of the change")
 }
 
 func TestOutageEndsInOneMail(t *testing.T) {

@@ -43,6 +43,14 @@ func DecodeAside(reason string) (awaited string) {
 	return awaited
 }
 
+const slowRetryPrefix = "is retried slowly: "
+
+// EncodeSlowRetry returns the reason of a failure whose retries spread over a longer time.
+func EncodeSlowRetry(text string) string { return slowRetryPrefix + text }
+
+// IsSlowRetry reports whether a reason comes from EncodeSlowRetry.
+func IsSlowRetry(reason string) bool { return strings.HasPrefix(reason, slowRetryPrefix) }
+
 // ClaimFailure is the content of Claim.Failure. Verdict is one word, and Reason is one line.
 type ClaimFailure struct {
 	Verdict, Reason string

@@ -63,7 +63,7 @@ func Decide(f model.Failure, failedAttempts int, retryDelays []time.Duration) De
 	case Park:
 		return Decision{Fate: fate, FailedAttempts: failedAttempts + 1}
 	case Retry:
-		return Decision{Fate: fate, FailedAttempts: failedAttempts + 1, Delay: retryDelays[failedAttempts]}
+		return Decision{Fate: fate, FailedAttempts: failedAttempts + 1, Delay: model.RetryDelaysAfter(f.Reason, retryDelays)[failedAttempts]}
 	default:
 		return Decision{Fate: fate, FailedAttempts: failedAttempts, Delay: f.Pause}
 	}

@@ -26,7 +26,7 @@ var ErrNeedsUpgrade = errors.New("the subscriber needs an upgrade")
 
 // FailureFor converts a handler's error into the response for the relay.
 func FailureFor(err error) model.Failure {
-	return model.NewFailure(VerdictForError(err), err.Error(), model.JobPauseOf(err))
+	return model.NewFailure(VerdictForError(err), model.ReasonFor(err), model.JobPauseOf(err))
 }
 
 // VerdictForError decides from a handler's error whether the relay should retry, postpone or give up the delivery.

@@ -83,7 +83,7 @@ func (r *readerBase) enqueue(d model.Delivery) *queuedDelivery {
 	if !d.Due.IsZero() {
 		now := time.Now()
 		maxDelay := max(maxPause, model.PauseOf(&d))
-		for _, delay := range r.retryDelays {
+		for _, delay := range model.RetryDelaysAfter(d.Reason, r.retryDelays) {
 			maxDelay = max(maxDelay, delay)
 		}
 		d.Due = now.Add(min(d.Due.Sub(now), maxDelay*6/5))

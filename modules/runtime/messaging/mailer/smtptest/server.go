@@ -33,8 +33,6 @@ type Config struct {
 	Password string
 	// NoSMTPUTF8 hides the SMTPUTF8 extension.
 	NoSMTPUTF8 bool
-	// RecipientError, if set, is the reply to every RCPT command.
-	RecipientError error
 	// Refuse lets a test reject a message. It returns the SMTP error to send, or nil to accept the message.
 	Refuse func(Message) error
 }
@@ -146,7 +144,7 @@ func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
 	}
 	s.message.To = to
 	s.message.Recipients = append(s.message.Recipients, to)
-	return s.RecipientError
+	return nil
 }
 
 func (s *session) Data(r io.Reader) error {

@@ -101,15 +101,17 @@ func (q *Queries) DueMails(ctx context.Context, arg DueMailsParams) ([]MailQueue
 }
 
 const failMail = `-- name: FailMail :exec
-UPDATE mail_queue SET due_at = $1, failure = $2, given_up = $3 WHERE id = $4 AND attempts = $5
+UPDATE mail_queue SET due_at = $1, failure = $2, given_up = $3, attempts = $4
+WHERE id = $5 AND attempts = $6
 `
 
 type FailMailParams struct {
-	DueAt    int64
-	Failure  string
-	GivenUp  bool
-	ID       string
-	Attempts int64
+	DueAt          int64
+	Failure        string
+	GivenUp        bool
+	FailedAttempts int64
+	ID             string
+	Attempts       int64
 }
 
 func (q *Queries) FailMail(ctx context.Context, arg FailMailParams) error {
@@ -117,6 +119,7 @@ func (q *Queries) FailMail(ctx context.Context, arg FailMailParams) error {
 		arg.DueAt,
 		arg.Failure,
 		arg.GivenUp,
+		arg.FailedAttempts,
 		arg.ID,
 		arg.Attempts,
 	)
@@ -233,7 +236,9 @@ func (q *Queries) PutLink(ctx context.Context, arg PutLinkParams) error {
 
 const queueState = `-- name: QueueState :one
 SELECT count(CASE WHEN NOT given_up THEN 1 END) AS waiting, count(CASE WHEN given_up THEN 1 END) AS given_up,
-  CAST(coalesce(min(due_at), 0) AS bigint) AS due_at
+  CAST(coalesce(min(due_at), 0) AS bigint) AS due_at,
+  count(CASE WHEN NOT given_up AND failure <> '' THEN 1 END) AS failing,
+  CAST(coalesce(max(CASE WHEN NOT given_up THEN failure END), '') AS text) AS failure
 FROM mail_queue
 `
 
@@ -241,12 +246,20 @@ type QueueStateRow struct {
 	Waiting int64
 	GivenUp int64
 	DueAt   int64
+	Failing int64
+	Failure string
 }
 
 func (q *Queries) QueueState(ctx context.Context) (QueueStateRow, error) {
 	row := q.db.QueryRowContext(ctx, queueState)
 	var i QueueStateRow
-	err := row.Scan(&i.Waiting, &i.GivenUp, &i.DueAt)
+	err := row.Scan(
+		&i.Waiting,
+		&i.GivenUp,
+		&i.DueAt,
+		&i.Failing,
+		&i.Failure,
+	)
 	return i, err
 }
 
@@ -352,7 +365,7 @@ func (q *Queries) RemoveReplacedLinks(ctx context.Context, arg RemoveReplacedLin
 }
 
 const requeueMails = `-- name: RequeueMails :execrows
-UPDATE mail_queue SET given_up = false, attempts = 0, queued_at = $1, due_at = $1
+UPDATE mail_queue SET given_up = false, attempts = 0, due_at = $1
 WHERE given_up AND (account_id = $2 OR $2 = '')
 `
 
