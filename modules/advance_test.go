@@ -79,6 +79,35 @@ func TestAdvanceMovesTimersRetriesAndSchedules(t *testing.T) {
 	}
 }
 
+func TestAdvanceRetriesSchedules(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []modulestest.Mode{modulestest.InProcess, modulestest.InProcess.OnPostgres()} {
+		t.Run(mode.Name, func(t *testing.T) {
+			testenv.Slow(t)
+			t.Parallel()
+			var got effects
+			failing := func(name, cron string, err error) schedule.Schedule {
+				return schedule.Schedule{Name: name, Cron: cron, Run: func(context.Context) error { got.add(name); return err }}
+			}
+			m := modules.New(contract.Contract{Module: "clerk"}, modules.Database(nil), modules.Schedules(func() []schedule.Schedule {
+				return []schedule.Schedule{
+					failing("clerk.bug", "@every 30d", errors.New("no paper")),
+					failing("clerk.outage", "@every 30d", status.New(status.Unavailable, "", "down")),
+					failing("clerk.manual", "@manual", nil),
+				}
+			}))
+			n := modulestest.Start(t, mode, []modules.Module{m})
+			n.Advance(t, 30*24*time.Hour+time.Minute)
+			require.Len(t, got.withPrefix("clerk.bug"), 4)
+			n.Restart(t, "clerk")
+			n.Advance(t, 20*24*time.Hour)
+			require.Len(t, got.withPrefix("clerk.bug"), 6)
+			require.Greater(t, len(got.withPrefix("clerk.outage")), 1)
+			require.Empty(t, got.withPrefix("clerk.manual"))
+		})
+	}
+}
+
 func TestAwaitEventsWaitsForDueTimers(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

@@ -191,8 +191,8 @@ func (n *Node) AwaitEvents(t *testing.T) {
 // Advance lets the time d pass for timers, retries, flows and schedules. It runs all that becomes due in order, each with the work that follows
 // from it, and returns when nothing more is due. Advance(t, 0) only waits for the work that is due now.
 //
-// Retries have no random variation here. A topic whose jobs return status.Unavailable is tried again whenever time moves. While a
-// step of a flow does so, time moves in growing steps of at least a second.
+// Retries have no random variation here. A topic or a schedule whose work returns status.Unavailable is tried again whenever time moves.
+// While a step of a flow does so, time moves in growing steps of at least a second.
 //
 // time.Now and the deadlines of contexts do not move. So Advance waits for a running job, and fails the test after 30 seconds.
 func (n *Node) Advance(t *testing.T, d time.Duration) {

@@ -2,6 +2,7 @@ package modulestest
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/watching"
 	"holon/modules/runtime/work/flow"
+	"holon/modules/runtime/work/scheduler"
 	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
@@ -105,12 +107,26 @@ func (u *holonNode) untilNextWork(t *testing.T) time.Duration {
 	next, err := u.host.Events().ShortenWaits(t.Context(), 0)
 	require.NoError(t, err)
 	for _, s := range schedules {
-		if s.Ended.IsZero() && (s.Next.IsZero() || !s.Began.IsZero()) { // it is starting, or running
-			return 0
-		}
-		next = min(next, max(s.Next.Sub(u.clock.Now()), 0))
+		next = min(next, untilNextRun(s, u.clock.Now()))
 	}
 	return next
+}
+
+// untilNextRun returns 0 while a schedule is starting, due or running. The backoff of an outage does not count, or moving by a month would
+// try the run thousands of times.
+func untilNextRun(s scheduler.State, now time.Time) time.Duration {
+	due := s.Due()
+	if s.Retry.Outages > 0 && due.After(now) {
+		due = s.Next
+	}
+	switch {
+	case s.IsRunning():
+		return 0
+	case due.IsZero() && s.Cron == scheduler.Manual:
+		return math.MaxInt64
+	default:
+		return max(due.Sub(now), 0)
+	}
 }
 
 // openDeliveries reports whether the jobs of flows have open deliveries, and whether any other subscriber has.

@@ -109,10 +109,12 @@ func joinStateProviders(a, b events.StateProvider) events.StateProvider {
 type recordsDB struct{ *moduledb.DB }
 
 func newScheduler(db recordsDB, o *delivery.Outbox, releases *release.Store, list []schedule.Schedule, c *ScheduleClock, log *slog.Logger,
+	placement Placement,
 ) (*scheduler.Scheduler, error) {
 	scheduler, err := scheduler.New(db.DB, list, log, c.Now)
 	if err == nil {
 		scheduler.PublishThrough(o)
+		scheduler.SetRetryDelays(placement.Delivery.Retry)
 		releases.AddSchedules(scheduler, list)
 	}
 	return scheduler, err

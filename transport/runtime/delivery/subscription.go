@@ -7,11 +7,11 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery/consumer"
+	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/encoding/payload"
 	"holon/transport/runtime/encoding/shape"
 	"holon/transport/runtime/tenancy"
-	"holon/transport/status"
 )
 
 // Handler is a subscriber's function for one topic. [On], [OnPrepared], [OnParked] and [Forget] create one, for modules.On,
@@ -68,11 +68,7 @@ func withDecodedPayload[E any](fn func(context.Context, E) error) func(context.C
 		} else if err != nil {
 			return fmt.Errorf("%w: decode %s: %w", model.ErrPermanent, event.Topic, err)
 		}
-		err = fn(withAttributes(ctx, event), e)
-		if err != nil && ctx.Err() == nil && status.CodeOf(err) == status.Canceled { // fn has canceled a context of its own
-			return errors.Join(err, model.NewRefusedError(model.VerdictRejected, "the event's own context has not ended, so this counts as a failed attempt"))
-		}
-		return err
+		return jobs.CountOwnCancellation(ctx, fn(withAttributes(ctx, event), e))
 	}
 }
 

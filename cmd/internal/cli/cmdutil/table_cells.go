@@ -72,6 +72,10 @@ func FormatScheduleOutcome(s scheduler.State) string {
 		return terminal.Dash
 	case s.Ended.IsZero():
 		return "running"
+	case s.Retry.IsPaused:
+		return "paused until " + TimeOrDash(s.Retry.At) + ": " + terminal.TruncateForCell(s.Fault)
+	case !s.Retry.At.IsZero():
+		return "failed: " + terminal.TruncateForCell(s.Fault) + " (retry at " + TimeOrDash(s.Due()) + ")"
 	case s.Fault != "":
 		return "failed: " + terminal.TruncateForCell(s.Fault)
 	default:

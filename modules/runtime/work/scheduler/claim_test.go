@@ -205,7 +205,7 @@ func TestErrorThatIsNotText(t *testing.T) {
 }
 
 // Three nodes with one database share a schedule. A run starts on one of them, whichever node got the request. If that node stops
-// during the run, another node restarts the run.
+// during the run or before its retry, another node goes on.
 func TestNodesShareASchedule(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -215,7 +215,7 @@ func TestNodesShareASchedule(t *testing.T) {
 	require.NoError(t, err)
 
 	var working atomic.Int32
-	began, finish := make(chan int, 8), make(chan struct{})
+	began, finish := make(chan int, 8), make(chan error)
 	books := make([]*Scheduler, 3)
 	for i := range books {
 		db, err := moduledb.New(moduledb.Params{Module: "shop", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Server: &moduledb.Server{Database: database},
@@ -228,8 +228,8 @@ func TestNodesShareASchedule(t *testing.T) {
 			defer working.Add(-1)
 			began <- i
 			select {
-			case <-finish:
-				return nil
+			case err := <-finish:
+				return err
 			case <-ctx.Done():
 				return ctx.Err()
 			}
@@ -243,7 +243,7 @@ func TestNodesShareASchedule(t *testing.T) {
 	}
 	ended := func(i int) {
 		t.Helper()
-		finish <- struct{}{}
+		finish <- nil
 		require.Eventually(t, func() bool {
 			states, err := books[i].States(t.Context())
 			return err == nil && !states[0].Ended.IsZero()
@@ -263,8 +263,17 @@ func TestNodesShareASchedule(t *testing.T) {
 	require.True(t, books[keeper].Run("shop.nightly"))
 	require.Equal(t, keeper, <-began)
 	books[keeper].Stop()
-	require.NotEqual(t, keeper, <-began, "it was interrupted, and is begun again elsewhere")
-	ended((keeper + 1) % len(books))
+	second := <-began
+	require.NotEqual(t, keeper, second, "it was interrupted, and is begun again elsewhere")
+
+	finish <- errModuleIsDown
+	books[second].Stop()
+	third := <-began
+	for third == second { // the retry has begun before the stop
+		third = <-began
+	}
+	require.NotEqual(t, keeper, third)
+	ended(third)
 }
 
 // While another node holds the claim, a node only reads. An attempt to take the claim would lock the row, which would show in xmax.

@@ -12,8 +12,6 @@ import (
 // cronExpression is a parsed cron expression. It has no time zone: it works on wall-clock times, which are represented as times in UTC.
 type cronExpression struct {
 	minutes, hours, days, months, weekdays cronValueSet
-	// warning explains why the expression is unlikely to be what its author meant. It is usually empty.
-	warning string
 }
 
 // cronValueSet is the set of values that one field of a cron expression matches.
@@ -61,7 +59,7 @@ func parseCron(spec string) (*cronExpression, error) {
 	texts := strings.Fields(cmp.Or(shorthands[spec], spec))
 	switch {
 	case len(texts) > 0 && texts[0][0] == '@':
-		return nil, errors.New("after @ comes hourly, daily, weekly, monthly, yearly, or every and an interval")
+		return nil, errors.New("after @ comes hourly, daily, weekly, monthly, yearly, manual, or every and an interval")
 	case len(texts) != 5:
 		return nil, fmt.Errorf("it has %d fields, and needs five: minute, hour, day, month, weekday", len(texts))
 	}
@@ -74,7 +72,7 @@ func parseCron(spec string) (*cronExpression, error) {
 				return nil, fmt.Errorf("the %s is %q; write *, a range, a step such as */2, or %s", f.name, item, f.usage)
 			}
 			if step > f.size() {
-				c.warning = f.stepTooLargeWarning(step)
+				return nil, f.stepTooLargeError(step)
 			}
 		}
 	}
@@ -83,13 +81,13 @@ func parseCron(spec string) (*cronExpression, error) {
 
 func (f *cronField) size() int { return f.max - f.min + 1 }
 
-// stepTooLargeWarning returns the warning for a step that is larger than the field's range.
-func (f *cronField) stepTooLargeWarning(step int) string {
-	why := fmt.Sprintf("a step of %d is longer than the field of the %s, so only its first value counts", step, f.name)
+// stepTooLargeError returns the error for a step that is larger than the field's range.
+func (f *cronField) stepTooLargeError(step int) error {
+	remedy := "write that value without a step"
 	if f == &minuteField || f == &hourField || f == &dayField {
-		why += fmt.Sprintf("; for an interval write @every %d%s", step, f.name[:1])
+		remedy += fmt.Sprintf(", or @every %d%s for an interval", step, f.name[:1])
 	}
-	return why
+	return fmt.Errorf("%w: a step of %d is longer than the field of the %s, so only its first value counts; %s", errMisleading, step, f.name, remedy)
 }
 
 // addItem adds one item of a field's comma-separated list to s, and returns the item's step. valid is false if the item cannot be parsed.

@@ -2,6 +2,6 @@
 // declare, and the guarantees.
 //
 // A [Scheduler] runs the schedules of one module (scheduler.go). On PostgreSQL, it first needs a claim to each schedule (claim.go).
-// cron.go parses cron expressions, and times.go applies them to a time zone. A schedule of schedule.ForEachTenant only publishes an
-// event for each tenant, whose job does the work (tenants.go).
+// retry.go says what follows a failure. cron.go parses cron expressions, and times.go applies them to a time zone. A schedule of
+// schedule.ForEachTenant only publishes an event for each tenant, whose job does the work (tenants.go).
 package scheduler

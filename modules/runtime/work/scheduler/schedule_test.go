@@ -23,10 +23,11 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // testNode holds a module's database and an adjustable clock. The database opens and closes as the node starts and stops.
 type testNode struct {
-	t     *testing.T
-	dir   string
-	ahead atomic.Int64 // nanoseconds
-	run   func(context.Context) error
+	t           *testing.T
+	dir         string
+	ahead       atomic.Int64 // nanoseconds
+	run         func(context.Context) error
+	retryDelays []time.Duration
 }
 
 func (h *testNode) now() time.Time { return time.Now().Add(time.Duration(h.ahead.Load())) }
@@ -54,6 +55,7 @@ func (h *testNode) open(cron string) (b *Scheduler, stop func()) {
 	require.NoError(h.t, err)
 	b, err = New(db, []schedule.Schedule{{Name: "shop.nightly", Cron: cron, Zone: "Europe/Berlin", Run: h.run}}, slog.New(slog.DiscardHandler), h.now)
 	require.NoError(h.t, err)
+	b.SetRetryDelays(h.retryDelays)
 	require.NoError(h.t, db.Open(h.t.Context()))
 	require.NoError(h.t, b.Start(h.t.Context()))
 	return b, func() {

@@ -23,6 +23,7 @@ import (
 	"holon/modules/runtime/work/pertenant"
 	"holon/modules/storage/schedule"
 	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/wake"
 )
 
@@ -31,14 +32,18 @@ type State struct {
 	Name string `json:"name"`
 	Cron string `json:"cron"`
 	Zone string `json:"zone,omitempty"`
-	// Next is the time of the next run. It is zero if the schedule never runs again.
+	// Next is the next scheduled time. It is zero if the schedule runs only on request.
 	Next time.Time `json:"next,omitzero"`
 	// Began and Ended say when the job last ran. Ended is zero while the job is running, or if it was interrupted. Fault is the job's
 	// error message, or empty if it did not fail.
 	Began time.Time `json:"began,omitzero"`
 	Ended time.Time `json:"ended,omitzero"`
 	Fault string    `json:"fault,omitempty"`
+	Retry Retry     `json:"retry,omitzero"`
 }
+
+// IsRunning reports whether an attempt has begun and not ended. It may have been interrupted.
+func (s State) IsRunning() bool { return !s.Began.IsZero() && s.Ended.IsZero() }
 
 //go:embed migrations/*.sql migrations/postgres/*.sql
 var migrationFiles embed.FS
@@ -55,9 +60,10 @@ type Scheduler struct {
 	entries []*parsedSchedule
 	queries *moduledb.Queries[sqlconn.DBTX]
 	// claimReads is for the queries that find out which node holds the lease on a schedule. These reads need no transaction.
-	claimReads *moduledb.Queries[sqlconn.DBTX]
-	log        *slog.Logger
-	now        func() time.Time
+	claimReads  *moduledb.Queries[sqlconn.DBTX]
+	log         *slog.Logger
+	now         func() time.Time
+	retryDelays []time.Duration
 	// outbox starts the jobs of schedule.ForEachTenant.
 	outbox *delivery.Outbox
 	// claimantID identifies this scheduler as the holder of leases on schedules in PostgreSQL. It is empty on SQLite, where only one
@@ -97,13 +103,10 @@ func New(db *moduledb.DB, schedules []schedule.Schedule, log *slog.Logger, now f
 			return nil, fmt.Errorf("schedule %q of module %s: it needs a unique name that begins with %s., and a Run function", schedule.Name, db.Module(), db.Module())
 		}
 		seen[schedule.Name] = true
-		next, warning, err := parseSchedule(schedule.Cron, schedule.Zone)
+		next, err := parseSchedule(schedule.Cron, schedule.Zone)
 		perTenant := pertenant.Of(schedule.Run)
 		if err := cmp.Or(err, checkTenant(db, perTenant)); err != nil {
 			return nil, fmt.Errorf("schedule %q: %w", schedule.Name, err)
-		}
-		if warning != "" {
-			log.Warn("a schedule may not run as meant", "schedule", schedule.Name, "cron", schedule.Cron, "why", warning)
 		}
 		s.entries = append(s.entries, &parsedSchedule{Schedule: schedule, perTenant: perTenant, nextTime: next, runRequests: make(chan struct{}, 1),
 			storedName: func() string { return schedule.Name }})
@@ -119,6 +122,9 @@ func New(db *moduledb.DB, schedules []schedule.Schedule, log *slog.Logger, now f
 	s.queries, s.claimReads = moduledb.Bind(db, prepare), moduledb.BindReadCommitted(db, prepare)
 	return s, nil
 }
+
+// SetRetryDelays sets the delay after each failed attempt of a run. holon calls it before Start.
+func (s *Scheduler) SetRetryDelays(delays []time.Duration) { s.retryDelays = delays }
 
 // StoreUnder makes the scheduler keep each schedule's times and claim under the name that storedName returns. A renamed schedule then
 // shares them with the release before. holon calls it before Start.
@@ -175,11 +181,11 @@ func (s *Scheduler) States(ctx context.Context) ([]State, error) {
 	return out, nil
 }
 
-// Failed returns the schedules whose last finished run failed, as they were after that run. It reads only memory. On PostgreSQL, it
-// omits the schedules that another node runs.
+// Failed returns the schedules whose last finished attempt failed, as they were after it. A requested pause is no failure. Failed reads
+// only memory. On PostgreSQL, it omits the schedules that another node runs.
 func (s *Scheduler) Failed() (failed []State) {
 	for _, e := range s.entries {
-		if state := e.lastFinished.Load(); state != nil && state.Fault != "" {
+		if state := e.lastFinished.Load(); state != nil && state.Fault != "" && !state.Retry.IsPaused {
 			failed = append(failed, *state)
 		}
 	}
@@ -216,11 +222,21 @@ func (s *Scheduler) runLoop(ctx context.Context, e *parsedSchedule) {
 		case <-time.After(wait):
 		case <-clockChanged:
 		case <-e.runRequests:
-			if err := s.runJobAndSaveResult(ctx, e); err != nil && ctx.Err() == nil {
+			if err := s.runOnRequest(ctx, e); err != nil && ctx.Err() == nil {
 				s.log.Error("cannot record a requested run", "schedule", e.Name, "err", err)
 			}
 		}
 	}
+}
+
+// runOnRequest starts a new run, which has all its attempts.
+func (s *Scheduler) runOnRequest(ctx context.Context, e *parsedSchedule) error {
+	state, _, err := s.readState(ctx, e)
+	if err != nil {
+		return err
+	}
+	state.Retry = Retry{}
+	return s.runJobAndSaveResult(ctx, e, state)
 }
 
 // runIfDue runs the schedule if it is due or its last run was interrupted. It returns how long to wait before the next check.
@@ -233,21 +249,23 @@ func (s *Scheduler) runIfDue(ctx context.Context, e *parsedSchedule) (time.Durat
 		e.lastFinished.Store(new(state))
 	}
 	now := s.now()
-	interrupted := !state.Began.IsZero() && state.Ended.IsZero()
 	switch {
 	case spec != e.definition() || e.isNextRunTooFarAhead(state.Next, now):
 		state.Next = e.nextTime(now)
-		if err := s.writeState(ctx, e, state); err != nil {
-			return 0, err
+		if !state.Retry.At.IsZero() {
+			state.Retry.At = now
 		}
-	case interrupted || !state.Next.IsZero() && !state.Next.After(now):
-		return 0, s.runJobAndSaveResult(ctx, e)
-	}
-	if state.Next.IsZero() {
+		return 0, s.writeState(ctx, e, state)
+	case state.IsRunning() || hasCome(state.Due(), now):
+		return 0, s.runJobAndSaveResult(ctx, e, state)
+	case state.Due().IsZero():
 		return clockCheckInterval, nil
+	default:
+		return min(state.Due().Sub(now), clockCheckInterval), nil
 	}
-	return min(max(state.Next.Sub(now), 0), clockCheckInterval), nil
 }
+
+func hasCome(t, now time.Time) bool { return !t.IsZero() && !t.After(now) }
 
 // isNextRunTooFarAhead detects that the clock was set far back. It reports whether next, the saved time for the job, is later than the
 // next two scheduled times after now. After a smaller clock change the saved time stays valid, so that the job does not run twice.
@@ -260,32 +278,44 @@ func (e *parsedSchedule) isNextRunTooFarAhead(next, now time.Time) bool {
 	return !second.IsZero() && next.After(second)
 }
 
-// runJobAndSaveResult runs a schedule's job once, and saves its start and its result in the database. Running the job on request does not
-// change its next scheduled time. If scheduled times pass while the job is running, the job runs once more afterwards.
-func (s *Scheduler) runJobAndSaveResult(ctx context.Context, e *parsedSchedule) error {
-	state, _, err := s.readState(ctx, e)
-	if err != nil {
-		return err
-	}
+// runJobAndSaveResult makes one attempt, and saves its start and its result in the database. A retry or a requested run does not change
+// the next scheduled time. If scheduled times pass while the job is running, the job runs once more afterwards.
+func (s *Scheduler) runJobAndSaveResult(ctx context.Context, e *parsedSchedule, state State) error {
 	state.Began, state.Ended, state.Fault = s.now(), time.Time{}, ""
+	earlier := Retry{Failures: state.Retry.Failures, Outages: state.Retry.Outages}
+	if hasCome(state.Next, state.Began) { // a new run takes the place of a failing one
+		earlier = Retry{}
+	}
 	if !state.Next.After(state.Began) {
 		state.Next = e.nextTime(state.Began)
 	}
+	state.Retry = earlier
 	if err := s.writeState(ctx, e, state); err != nil {
 		return err
 	}
-	err = s.callWithRecover(ctx, e, state)
+	err := s.callWithRecover(ctx, e, state)
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err() // the run stays recorded as unfinished, so it starts again
-	}
-	if err != nil {
-		state.Fault = strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\x00", "\uFFFD"), "\uFFFD") // PostgreSQL rejects NUL and invalid UTF-8
-		s.log.Error("scheduled run failed", "schedule", e.Name, "err", err)
 	}
 	if state.Ended = s.now(); state.Ended.Before(state.Began) { // the clock was set back
 		state.Ended = state.Began
 	}
+	state.Retry = Retry{}
+	if err != nil {
+		state.Fault = strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\x00", "\uFFFD"), "\uFFFD") // PostgreSQL rejects NUL and invalid UTF-8
+		state.Retry = earlier.after(jobs.CountOwnCancellation(ctx, err), s.now().UTC(), s.retryDelays)
+		s.logFailure(state, err)
+	}
 	return s.writeState(context.WithoutCancel(ctx), e, state) // record a finished run even while the node stops
+}
+
+func (s *Scheduler) logFailure(state State, err error) {
+	switch {
+	case state.Retry.At.IsZero():
+		s.log.Error("scheduled run failed", "schedule", state.Name, "err", err, "hint", "no attempt is left: holon schedules run "+state.Name)
+	case !state.Retry.IsPaused:
+		s.log.Error("scheduled run failed", "schedule", state.Name, "err", err, "retry_at", state.Due())
+	}
 }
 
 // callWithRecover calls the schedule's Run function or starts the jobs of its tenants, and turns a panic into an error.
@@ -312,9 +342,10 @@ func (e *parsedSchedule) definition() string { return e.Zone + " " + e.Cron }
 // were saved with those times. If nothing is stored yet, the times are zero and spec is empty.
 func (s *Scheduler) readState(ctx context.Context, e *parsedSchedule) (state State, spec string, err error) {
 	var next, began, ended int64
+	var outcome string
 	err = s.queries.Read(ctx, func(ctx context.Context, q sqlconn.DBTX) error {
 		err := q.QueryRowContext(ctx, "SELECT spec, next, began, ended, outcome FROM {schedules} WHERE name = $1", e.storedName()).
-			Scan(&spec, &next, &began, &ended, &state.Fault)
+			Scan(&spec, &next, &began, &ended, &outcome)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil
 		}
@@ -322,6 +353,7 @@ func (s *Scheduler) readState(ctx context.Context, e *parsedSchedule) (state Sta
 	})
 	state.Name, state.Cron, state.Zone = e.Name, e.Cron, e.Zone
 	state.Next, state.Began, state.Ended = fromMicros(next), fromMicros(began), fromMicros(ended)
+	state.Fault, state.Retry = decodeOutcome(outcome)
 	return state, spec, err
 }
 
@@ -338,7 +370,8 @@ func (s *Scheduler) writeStateInTx(ctx context.Context, q sqlconn.DBTX, e *parse
 	}
 	_, err := q.ExecContext(ctx, `INSERT INTO {schedules} (name, spec, next, began, ended, outcome) VALUES ($1, $2, $3, $4, $5, $6)
 		ON CONFLICT (name) DO UPDATE SET spec = excluded.spec, next = excluded.next, began = excluded.began, ended = excluded.ended,
-			outcome = excluded.outcome`, e.storedName(), e.definition(), toMicros(state.Next), toMicros(state.Began), toMicros(state.Ended), state.Fault)
+			outcome = excluded.outcome`, e.storedName(), e.definition(), toMicros(state.Next), toMicros(state.Began), toMicros(state.Ended),
+		encodeOutcome(state.Fault, state.Retry))
 	return err
 }
 

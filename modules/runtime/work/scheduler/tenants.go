@@ -79,6 +79,7 @@ func (s *Scheduler) startTenantJobs(ctx context.Context, e *parsedSchedule, stat
 	}
 	ctx = delivery.WithoutCapacityCheck(ctx) // a refusal would cost all tenants this run
 	state.Ended = s.now()
+	state.Retry = Retry{}
 	err = s.queries.Write(ctx, func(ctx context.Context, q sqlconn.DBTX) error {
 		isSeen := make(map[tenancy.Tenant]bool)
 		for _, tenant := range tenants {
@@ -92,5 +93,8 @@ func (s *Scheduler) startTenantJobs(ctx context.Context, e *parsedSchedule, stat
 		}
 		return s.writeStateInTx(ctx, q, e, state)
 	})
+	if err == nil && listErr != nil { // a retry would start the jobs of the valid tenants again
+		return model.NewPermanentError(listErr)
+	}
 	return errors.Join(listErr, err)
 }

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -10,43 +11,52 @@ import (
 
 const day = 24 * time.Hour
 
-// parseSchedule parses a cron expression or an @every interval for a time zone. The returned function computes the next scheduled
+// errMisleading is wrapped by the error for a schedule that other cron libraries accept, and run at other times than it seems to say.
+var errMisleading = errors.New("would not run as it reads")
+
+// Manual is the Cron of a schedule that runs only on request.
+const Manual = "@manual"
+
+// parseSchedule parses a cron expression, an @every interval or Manual for a time zone. The returned function computes the next scheduled
 // time, or the zero time if there is none.
-//
-// warning is set if the schedule is probably not what its author meant. This is not an error, because existing programs with such
-// schedules must still start.
-func parseSchedule(spec, zone string) (next func(after time.Time) time.Time, warning string, err error) {
+func parseSchedule(spec, zone string) (next func(after time.Time) time.Time, err error) {
 	location, err := time.LoadLocation(zone)
 	if err != nil {
-		return nil, "", fmt.Errorf("zone %q: use a name such as Europe/Berlin, or none for UTC", zone)
+		return nil, fmt.Errorf("zone %q: use a name such as Europe/Berlin, or none for UTC", zone)
+	}
+	if spec == Manual {
+		return func(time.Time) time.Time { return time.Time{} }, nil
 	}
 	if strings.Contains(spec, "TZ=") {
-		return nil, "", fmt.Errorf("%q: set the time zone in the field Zone", spec)
+		return nil, fmt.Errorf("%q: set the time zone in the field Zone", spec)
 	}
 	if fields := strings.Fields(spec); len(fields) > 0 && strings.EqualFold(fields[0], "@every") {
 		return parseInterval(strings.Join(fields[1:], ""), location)
 	}
 	c, err := parseCron(spec)
+	if errors.Is(err, errMisleading) {
+		return nil, fmt.Errorf("%q %w", spec, err)
+	}
 	if err != nil {
-		return nil, "", fmt.Errorf("%q is not a cron expression such as \"30 2 * * *\": %w", spec, err)
+		return nil, fmt.Errorf("%q is not a cron expression such as \"30 2 * * *\": %w", spec, err)
 	}
 	if c.nextMatch(time.Unix(0, 0).UTC()).IsZero() {
-		c.warning = "this date never comes, so it runs only when an operator starts it; L is the last day of a month"
+		return nil, fmt.Errorf("%q %w: this date never comes; write L for the last day of a month, or %s to run only on request",
+			spec, errMisleading, Manual)
 	}
-	return func(after time.Time) time.Time { return nextTimeInZone(c, location, after) }, c.warning, nil
+	return func(after time.Time) time.Time { return nextTimeInZone(c, location, after) }, nil
 }
 
 // parseInterval parses the interval of an @every schedule, such as "10m". The returned function computes the next scheduled time.
-func parseInterval(text string, location *time.Location) (next func(after time.Time) time.Time, warning string, err error) {
-	given, err := settingtext.ParseDuration(text)
+func parseInterval(text string, location *time.Location) (next func(after time.Time) time.Time, err error) {
+	every, err := settingtext.ParseDuration(text)
 	if err != nil {
-		return nil, "", fmt.Errorf("@every needs an interval such as 90s, 10m, 12h or 7d, not %q", text)
+		return nil, fmt.Errorf("@every needs an interval such as 90s, 10m, 12h or 7d, not %q", text)
 	}
-	every := max(given.Truncate(time.Second), time.Second)
-	if every != given {
-		warning = fmt.Sprintf("intervals are whole seconds, so it runs every %s; write @every %[1]s or more", every)
+	if nearest := max(every.Truncate(time.Second), time.Second); every != nearest {
+		return nil, fmt.Errorf("@every %s %w: intervals are whole seconds; write @every %s or more", text, errMisleading, nearest)
 	}
-	return func(after time.Time) time.Time { return after.Truncate(time.Second).Add(every).In(location) }, warning, nil
+	return func(after time.Time) time.Time { return after.Truncate(time.Second).Add(every).In(location) }, nil
 }
 
 // nextTimeInZone returns the next time at which the cron expression matches the wall clock in location. The result is later than the

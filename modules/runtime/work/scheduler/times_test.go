@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -37,9 +38,8 @@ func TestTimes(t *testing.T) {
 		{"0 0 29 2 *", "", "2096-03-01T00:00Z 2104-02-29T00:00Z"},
 		{"@every 1d", "", "2027-01-01T10:00Z 2027-01-02T10:00Z"},
 	} {
-		next, warning, err := parseSchedule(row.spec, row.zone)
+		next, err := parseSchedule(row.spec, row.zone)
 		require.NoError(t, err)
-		require.Empty(t, warning, row.spec)
 		want := strings.Fields(row.times)
 		at, err := time.Parse(form, want[0])
 		require.NoError(t, err)
@@ -56,7 +56,7 @@ func TestOnceADayInEveryKindOfZone(t *testing.T) {
 	for _, zone := range strings.Fields(`America/New_York America/Havana America/Santiago America/Nuuk America/St_Johns Europe/Dublin Africa/Cairo
 		Africa/Casablanca Asia/Beirut Asia/Kathmandu Australia/Lord_Howe Pacific/Chatham Pacific/Kiritimati Antarctica/Troll`) {
 		for _, hour := range []int{0, 1, 2, 3, 23} {
-			next, _, err := parseSchedule(fmt.Sprintf("15 %d * * *", hour), zone)
+			next, err := parseSchedule(fmt.Sprintf("15 %d * * *", hour), zone)
 			require.NoError(t, err)
 			at := next(time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC))
 			want := time.Date(at.Year(), at.Month(), at.Day(), hour, 15, 0, 0, time.UTC)
@@ -72,36 +72,30 @@ func TestOnceADayInEveryKindOfZone(t *testing.T) {
 	}
 }
 
-func TestScheduleWarningsAndErrors(t *testing.T) {
+func TestRefusedSchedules(t *testing.T) {
 	t.Parallel()
 	for spec, want := range map[string]string{
 		"0 0 30 2 *": "never comes", "*/90 * * * *": "@every 90m", "0 */36 * * *": "@every 36h",
 		"@every 0s": "every 1s", "@every -5m": "every 1s", "@every 100ms": "every 1s", "@every 2500ms": "every 2s",
-	} {
-		_, warning, err := parseSchedule(spec, "")
-		require.NoError(t, err)
-		require.Contains(t, warning, want, spec)
-	}
-	for spec, want := range map[string]string{
 		"30 2 * *": "has 4 fields", "* * * * * *": "has 6 fields", "": "has 0 fields", "@reboot": "hourly, daily", "@every week": "such as 90s",
 		"CRON_TZ=UTC 0 0 * * *": "in the field Zone", "60 * * * *": "0 to 59", "0 0 15W * *": "L for the last day", "0 0 * * 1#6": "MON#1",
 		"0 0 * * L": "FRIL", "*/0 * * * *": "the minute", "0 0 * ma *": "JAN to DEC",
 	} {
-		_, _, err := parseSchedule(spec, "")
+		_, err := parseSchedule(spec, "")
 		require.ErrorContains(t, err, want, spec)
 	}
-	_, _, err := parseSchedule("@daily", "Mars")
+	_, err := parseSchedule("@daily", "Mars")
 	require.ErrorContains(t, err, "Europe/Berlin")
 }
 
-// FuzzCron checks that every expression that robfig/cron accepts is accepted here with the same meaning, because programs were written
-// for that library.
+// FuzzCron checks that every expression that robfig/cron accepts has the same meaning here, unless it is misleading. Programs were
+// written for that library.
 func FuzzCron(f *testing.F) {
 	for _, spec := range []string{"*/7 1-20/3 ? jan-JUN mon,5", "0 0 */2 * 3", "5/20 +4 13 * 1/2", "0 0 1,,15 * *-2", "0 0 L * 5L,1#2", "@weekly", "@every 1h1500ms"} {
 		f.Add(spec, uint32(1_800_000_000))
 	}
 	f.Fuzz(func(t *testing.T, spec string, seconds uint32) {
-		next, _, err := parseSchedule(spec, "")
+		next, err := parseSchedule(spec, "")
 		if strings.Contains(spec, "TZ=") {
 			return
 		}
@@ -111,7 +105,7 @@ func FuzzCron(f *testing.F) {
 			require.True(t, at.IsZero() || at.After(from))
 		}
 		peer, refused := cron.ParseStandard(spec)
-		if refused != nil {
+		if refused != nil || errors.Is(err, errMisleading) {
 			return
 		}
 		require.NoError(t, err)

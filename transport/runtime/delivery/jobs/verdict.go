@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,6 +24,14 @@ var ErrStopping = status.New(status.Unavailable, "", "the subscriber's node is s
 
 // ErrNeedsUpgrade is wrapped by the error for an event that the subscriber's release cannot handle.
 var ErrNeedsUpgrade = errors.New("the subscriber needs an upgrade")
+
+// CountOwnCancellation makes a handler's error count as a failed attempt if the handler has canceled a context of its own, and not ctx.
+func CountOwnCancellation(ctx context.Context, err error) error {
+	if err != nil && ctx.Err() == nil && status.CodeOf(err) == status.Canceled {
+		return errors.Join(err, model.NewRefusedError(model.VerdictRejected, "the event's own context has not ended, so this counts as a failed attempt"))
+	}
+	return err
+}
 
 // FailureFor converts a handler's error into the response for the relay.
 func FailureFor(err error) model.Failure {

@@ -4,7 +4,8 @@ import { act, address, at, columns, command, empty, head, html, incomplete, noth
 import { owner, ownerFlag, tenantFilter, tenantHint, tenantLabel } from './tenants.js'
 
 /**
- * @typedef {{name: string, cron: string, zone?: string, next?: string, began?: string, ended?: string, fault?: string}} Schedule
+ * @typedef {{name: string, cron: string, zone?: string, next?: string, began?: string, ended?: string, fault?: string,
+ *   retry?: {at?: string, paused?: boolean}}} Schedule
  * @typedef {{topic: string, key: string, tenant?: string, due: string, node: string}} Timer
  * @typedef {{name: string, schedules?: Schedule[], later?: {waiting: number}}} ModuleStatus
  * @typedef {{version: string, ready: boolean, modules: ModuleStatus[], faults?: Record<string, string>}} NodeStatus
@@ -107,7 +108,7 @@ function scheduleTable(modules, refresh, tenant) {
 function scheduleRow(module, schedule, refresh, tenant) {
   const [node, ...replicas] = module.nodes
   return html`<tr>
-    <td><span class="state ${schedule.fault ? 'failing' : schedule.ended ? 'ready' : ''}">${schedule.name}</span></td>
+    <td><span class="state ${schedule.fault && !schedule.retry?.paused ? 'failing' : schedule.ended ? 'ready' : ''}">${schedule.name}</span></td>
     <td>${module.name} <small class="soft">on ${nodeLink(node)}${replicas.length ? ` and ${replicas.length} more` : ''}</small></td>
     <td><code>${schedule.cron}</code> ${schedule.zone}</td>
     <td data-name="last run">${lastRun(schedule)}</td>
@@ -123,9 +124,11 @@ function dateAndTime(time) {
 }
 
 /** @param {Schedule} schedule */
-function lastRun({ began, ended, fault }) {
+function lastRun({ began, ended, fault, retry }) {
   if (!began) return 'never'
-  if (fault) return html`${dateAndTime(began)} <small class="failing">failed: <bdi>${fault}</bdi></small>`
+  const nextTry = retry?.at ? html`<small class="soft">next try: ${dateAndTime(retry.at)}</small>` : nothing
+  if (retry?.paused) return html`${dateAndTime(began)} <small class="waiting">paused: <bdi>${fault}</bdi></small>${nextTry}`
+  if (fault) return html`${dateAndTime(began)} <small class="failing">failed: <bdi>${fault}</bdi></small>${nextTry}`
   if (!ended) return html`${dateAndTime(began)} <small class="soft">running</small>`
   const ms = Date.parse(ended) - Date.parse(began) // Date has only whole milliseconds
   return html`${dateAndTime(began)} <small class="soft">done in ${ms < 10 ? 'under 10 ms' : span(ms)}</small>`
