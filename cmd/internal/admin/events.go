@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/url"
@@ -238,12 +239,16 @@ func (l *EventList) Add(node string, r EventsReply) {
 	l.Merge(r.Brokers)
 	// Nodes that share a module's database report the same backlog and events, so skip duplicates.
 	for _, b := range r.Backlog {
-		switch at := slices.IndexFunc(l.Backlog, func(o NodeBacklog) bool { return o.Module == b.Module && o.Subscriber == b.Subscriber }); {
-		case at < 0:
+		at := slices.IndexFunc(l.Backlog, func(o NodeBacklog) bool { return o.Module == b.Module && o.Subscriber == b.Subscriber })
+		if at < 0 {
 			l.Backlog = append(l.Backlog, NodeBacklog{node, b})
-		case b.Comparison != nil: // only the node that compares reports it
+			continue
+		}
+		failures := l.Backlog[at].merge(b.DeliveryFailures)
+		if b.Comparison != nil { // only the node that compares reports it
 			l.Backlog[at] = NodeBacklog{node, b}
 		}
+		l.Backlog[at].DeliveryFailures = failures
 	}
 	seen := make(map[string]bool, len(l.Items))
 	for _, row := range l.Items {
@@ -326,8 +331,27 @@ type BacklogStatus struct {
 	Parked int       `json:"parked"`
 	// Failing counts the open deliveries that have failed at least once.
 	Failing int `json:"failing,omitempty"`
+	DeliveryFailures
 	// Comparison is set while the node compares the module's log with the subscriber, as after a restore.
 	Comparison *reconcile.Comparison `json:"comparison,omitempty"`
+}
+
+// DeliveryFailures is relay.Failures, which documents the fields. Only a node that delivers the events knows it.
+type DeliveryFailures struct {
+	Postponed      int       `json:"postponed,omitempty"`
+	PostponedSince time.Time `json:"postponed_since,omitzero"`
+	PostponeReason string    `json:"postpone_reason,omitempty"`
+	RetryReason    string    `json:"retry_reason,omitempty"`
+}
+
+// merge combines the failures that two replicas know.
+func (f DeliveryFailures) merge(other DeliveryFailures) DeliveryFailures {
+	retryReason := cmp.Or(f.RetryReason, other.RetryReason)
+	if other.Postponed > f.Postponed {
+		f = other
+	}
+	f.RetryReason = retryReason
+	return f
 }
 
 // BacklogList is the reply of GET /events/backlog.
@@ -348,6 +372,7 @@ func BacklogStatuses(backlog []delivery.ModuleBacklog) []BacklogStatus {
 	for i, b := range backlog {
 		out[i] = BacklogStatus{
 			Module: b.Module, Subscriber: b.Subscriber, Open: b.Open, Oldest: b.Oldest, Parked: b.Parked, Failing: b.Retrying, Comparison: b.Comparison,
+			DeliveryFailures: DeliveryFailures(b.Failures),
 		}
 	}
 	return out

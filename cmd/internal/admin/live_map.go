@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/terminal"
+	"holon/modules/runtime/work/failingwork"
 	"holon/modules/runtime/work/scheduler"
 )
 
@@ -33,6 +34,9 @@ type NodeCounters struct {
 	ParkedRuns map[string]int `json:"parked_runs,omitempty"`
 	// FailingRuns counts the runs that retry a step after an error, by module.
 	FailingRuns map[string]int `json:"failing_runs,omitempty"`
+	// FailingWork has the name, the count and the reason of all work that fails. DiskProblems has sentences about the node's disk.
+	FailingWork  []failingwork.Work `json:"failing_work,omitempty"`
+	DiskProblems []string           `json:"disk_problems,omitempty"`
 	// StartedAfterCrash is true if the node's previous process ended without an orderly stop.
 	StartedAfterCrash bool `json:"started_after_crash,omitempty"`
 	Brokers
@@ -123,6 +127,9 @@ type StuckWork struct {
 	FailingEvents map[string]int `json:"failing_events,omitempty"`
 	ParkedRuns    int            `json:"parked_runs,omitempty"`
 	FailingRuns   int            `json:"failing_runs,omitempty"`
+	// PostponedEvents counts the deliveries that wait for an outage to end, by subscriber.
+	PostponedEvents map[string]int `json:"postponed_events,omitempty"`
+	FailingMails    int            `json:"failing_mails,omitempty"`
 	// FailedSchedules names the schedules whose last run failed.
 	FailedSchedules []string `json:"failed_schedules,omitempty"`
 }

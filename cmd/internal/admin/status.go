@@ -85,6 +85,8 @@ type ModuleStatus struct {
 	Healthy  bool         `json:"well"`
 	Problems []string     `json:"why,omitempty"`
 	Store    *StoreStatus `json:"store,omitempty"`
+	// UndoneRuns has a sentence for each flow whose runs the node has undone, for a failure or a refusal, since the module started.
+	UndoneRuns []string `json:"undone_runs,omitempty"`
 	// Schedules lists the module's schedules. Timers is nil if the module has no pending timer.
 	Schedules []scheduler.State `json:"schedules,omitempty"`
 	Timers    *TimerStatus      `json:"later,omitempty"`

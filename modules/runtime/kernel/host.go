@@ -19,6 +19,7 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/inlets"
 	"holon/modules/runtime/messaging/watching"
+	"holon/modules/runtime/work/failingwork"
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/scheduler"
 	"holon/transport/runtime/calls/dispatch"
@@ -298,6 +299,18 @@ func (h *Host) FailedSchedules() (failed []scheduler.State) {
 		failed = append(failed, scheduler.Failed()...)
 	}
 	return failed
+}
+
+// FailingWork returns the failing work of the modules' workers, which include those of flows. It reads only memory.
+func (h *Host) FailingWork() (all []failingwork.Work) {
+	type reportingRunner interface {
+		Runner
+		failingwork.Reporter
+	}
+	for _, r := range activeRunners[reportingRunner](h.runs) {
+		all = append(all, r.FailingWork()...)
+	}
+	return all
 }
 
 // RunSchedule triggers the named schedule now. It reports whether this node has such a schedule.

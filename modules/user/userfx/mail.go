@@ -17,6 +17,7 @@ import (
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/mailer"
+	"holon/modules/runtime/work/failingwork"
 	"holon/modules/user"
 	"holon/modules/user/internal/api"
 	"holon/modules/user/internal/core"
@@ -48,6 +49,9 @@ func (r *mailRunner) Start(context.Context) error {
 }
 
 func (r *mailRunner) Stop() { r.stop() }
+
+// FailingWork implements failingwork.Reporter.
+func (r *mailRunner) FailingWork() []failingwork.Work { return r.params.Queue.FailingWork() }
 
 // newSMTP returns the built-in sender, or nil if the node has no mail server. It is also nil if links have no public address, because a
 // program may have set the server only for its other modules.

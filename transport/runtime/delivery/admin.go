@@ -45,6 +45,7 @@ type ModuleBacklog struct {
 	model.Backlog
 	// Comparison is nil unless this node is comparing the log with the subscriber.
 	Comparison *reconcile.Comparison
+	Failures   relay.Failures
 }
 
 // Backlog counts the unfinished deliveries, by module and subscriber.
@@ -56,7 +57,9 @@ func (a *Admin) Backlog(ctx context.Context) ([]ModuleBacklog, error) {
 			return nil, err
 		}
 		for _, b := range backlog {
-			out = append(out, ModuleBacklog{Module: o.module, Backlog: b, Comparison: o.relay.Comparison(b.Subscriber)})
+			out = append(out, ModuleBacklog{
+				Module: o.module, Backlog: b, Comparison: o.relay.Comparison(b.Subscriber), Failures: o.relay.Failures(b.Subscriber, b.Open),
+			})
 		}
 	}
 	return out, nil
@@ -68,7 +71,7 @@ func (a *Admin) LastBacklog() []ModuleBacklog {
 	var out []ModuleBacklog
 	for _, o := range a.outboxes {
 		for _, b := range o.backlog.lastCount() {
-			out = append(out, ModuleBacklog{Module: o.module, Backlog: b})
+			out = append(out, ModuleBacklog{Module: o.module, Backlog: b, Failures: o.relay.Failures(b.Subscriber, b.Open)})
 		}
 	}
 	return out

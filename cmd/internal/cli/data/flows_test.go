@@ -62,7 +62,9 @@ func TestOperatorRepairsFlows(t *testing.T) {
 
 	o.sees("flows ls", `bank-down +waiting .*do pay: the bank does not answer`)
 	o.sees("flows ls --status failing", `^FLOW.*\n.*no-refund +undoing .*\n.*bank-down +waiting .*\n$`)
-	o.sees("top --once", "trip has 2 failing runs")
+	o.sees("top --once", "trip.book has 2 failing runs: ")
+	o.sees("describe --node c", "trip.book has 2 failing runs: ")
+	o.sees("top --once", "1 run of trip.book was undone after a refusal: .*no seat is left")
 	require.Contains(t, o.typed(exit.OK, "flows show trip.book smooth --node a"), smoothTripValues)
 	require.NotContains(t, o.typed(exit.OK, "flows show trip.book smooth -o json"), "hunter2")
 

@@ -186,6 +186,9 @@ func writeModuleDescriptions(w io.Writer, list []moduleDescription) error {
 			for _, why := range d.Status.Problems {
 				fmt.Fprintf(w, "  !! %s\n", terminal.Printable(why))
 			}
+			for _, undone := range d.Status.UndoneRuns {
+				fmt.Fprintf(w, "  since its start, %s\n", terminal.Printable(undone))
+			}
 		}
 		if d.Status != nil && d.Status.Store != nil {
 			for _, problem := range d.Status.Store.Problems {

@@ -19,6 +19,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/work/failingwork"
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/scheduler"
 	"holon/transport/runtime/delivery"
@@ -31,6 +32,7 @@ type ModuleStatusReporter struct {
 		Check(context.Context) map[string]error
 		Events() *delivery.Admin
 		FailedSchedules() []scheduler.State
+		FailingWork() []failingwork.Work
 		Flows() flow.Admin
 		Schedules(context.Context) ([]scheduler.State, error)
 		Stores() []*moduledb.DB
@@ -61,9 +63,14 @@ func (r *ModuleStatusReporter) Report(ctx context.Context, out *admin.NodeStatus
 	schedules, timers := r.schedulesAndTimers(ctx, faults)
 	failedSchedules := r.Host.FailedSchedules()
 	parkedRuns := r.Host.Flows().Parked()
+	if !hasStorageTimeout(faults) {
+		r.Host.Flows().CountFailing(ctx)
+	}
+	failingWork := admin.ListFailingWork(r.Host.FailingWork(), out.Events)
 	for _, s := range r.Statuses.All() {
 		m := admin.ModuleStatus{Name: s.Module, State: s.State, Since: s.Since, Problems: moduleProblems(s.Module, faults, relays, disks, out)}
 		m.Problems = append(m.Problems, scheduleProblems(s.Module, out.Node, failedSchedules)...)
+		addFailingWork(&m, failingWork)
 		if n := parkedRuns[s.Module]; n > 0 {
 			m.Problems = append(m.Problems, terminal.Plural(n, "run of its flows is", "runs of its flows are")+" parked: holon flows ls --status parked")
 		}
@@ -87,12 +94,8 @@ func moduleProblems(module string, faults map[string]error, relays []relay.Relay
 		problems = append(problems, fmt.Sprintf("its data is damaged, as the backup of %s found: %s", f.At.Format(time.RFC3339), f.Reason))
 	}
 	for _, d := range disks {
-		if d.Module == module && !d.SilentSince.IsZero() {
-			problems = append(problems, fmt.Sprintf("the disk has not responded since %s", d.SilentSince.UTC().Format(time.RFC3339)))
-		}
-		if d.Module == module && d.Low {
-			problems = append(problems, fmt.Sprintf("business writes have been refused since %s: %s of the disk are free, and %s are needed (data.min_free)",
-				d.Since.UTC().Format(time.RFC3339), terminal.FormatBytes(d.Free), terminal.FormatBytes(d.Need)))
+		if d.Module == module {
+			problems = append(problems, admin.DescribeDiskProblems(d)...)
 		}
 	}
 	for _, relay := range relays {
@@ -117,6 +120,19 @@ func moduleProblems(module string, faults map[string]error, relays []relay.Relay
 		}
 	}
 	return problems
+}
+
+// addFailingWork adds a sentence for each kind of failing work that a module stores.
+func addFailingWork(m *admin.ModuleStatus, all []failingwork.Work) {
+	for _, w := range all {
+		switch text, command := admin.DescribeFailingWork(w); {
+		case w.Module != m.Name:
+		case w.Kind.HasEnded():
+			m.UndoneRuns = append(m.UndoneRuns, text+"; to list them: holon "+command)
+		default:
+			m.Problems = append(m.Problems, text+"; to list them: holon "+command)
+		}
+	}
 }
 
 // scheduleProblems returns a sentence for each of the module's schedules whose last run failed.

@@ -9,7 +9,7 @@ type Line = {kind: string, from?: string, to: string, place?: string, subscriber
   mean_ms?: number, waiting?: number, open?: number, parked?: number, failing?: number, oldest_seconds?: number}
 type Dependency = {kind: string, from: string, to: string, subscriber?: string}
 type StuckWork = {parked_events?: Record<string, number>, failing_events?: Record<string, number>, parked_runs?: number, failing_runs?: number,
-  failed_schedules?: string[]}
+  postponed_events?: Record<string, number>, failing_mails?: number, failed_schedules?: string[]}
 type Outlet = {name: string, module: string, kind: string, to: string, topics: string[], since?: string, reason?: string, dropped?: number}
 type Inlet = {name: string, module: string, kind: string, from: string, topics: string[], state: string, reason?: string, stored: number, repeated: number,
   parked: number, ignored: number}
@@ -36,7 +36,8 @@ type Meter = {placement: string[][], rtt_ns: number, crossing_ns: number, gatewa
 // /events/cluster
 type Entry = {id: string, node: string, topic: string, key: string, time: string, trace?: string, cause?: string, subscriber?: string, state: string,
   tenant?: string, replay?: string, attempts: number, due?: string, reason?: string}
-type Backlog = {node: string, module: string, subscriber: string, open: number, oldest?: string, parked: number, failing?: number}
+type Backlog = {node: string, module: string, subscriber: string, open: number, oldest?: string, parked: number, failing?: number,
+  postponed?: number, postpone_reason?: string, retry_reason?: string}
 
 // /catalogue
 type Instance = {id: string, kind: string, node: string, version: string, address?: string, state: string, health: {status: string, reason?: string, since: string}, tags?: string[], ttl_seconds?: number, since: string}

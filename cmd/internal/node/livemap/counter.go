@@ -7,6 +7,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/runtime/edge"
 	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/work/failingwork"
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery"
@@ -37,9 +38,12 @@ type CounterCollector struct {
 func (c *CounterCollector) Collect() admin.NodeCounters {
 	p := admin.NodeCounters{Boot: c.Node.Boot, Uptime: c.Uptime(), Brokers: c.Brokers(), Pulled: admin.ListPulledCanaryVersions(c.Guards.States())}
 	p.StartedAfterCrash = c.StartedAfterCrash
+	p.DiskProblems = c.diskProblems()
+	backlog := c.Events().LastBacklog()
 	if c.Host != nil {
 		p.ParkedRuns = c.Host.Flows().Parked()
-		p.FailingRuns = c.Host.Flows().Failing()
+		p.FailingWork = admin.ListFailingWork(c.Host.FailingWork(), admin.BacklogStatuses(backlog))
+		p.FailingRuns = countFailingRuns(p.FailingWork)
 		for _, s := range c.Host.FailedSchedules() {
 			p.FailedSchedules = append(p.FailedSchedules, admin.NewFailedSchedule(s))
 		}
@@ -63,7 +67,6 @@ func (c *CounterCollector) Collect() admin.NodeCounters {
 		p.RemoteCalls = append(p.RemoteCalls, admin.RemoteCallCount{Module: l.Module, Node: l.Node, Calls: l.Calls})
 	}
 	c.addProxiedRequests(&p)
-	backlog := c.Events().LastBacklog()
 	for _, t := range c.Events().Traffic() {
 		if t.Delivered > 0 || t.Open > 0 || t.Parked > 0 {
 			counted := findOrZero(backlog, func(b delivery.ModuleBacklog) bool { return b.Module == t.Module && b.Subscriber == t.Subscriber })
@@ -74,6 +77,25 @@ func (c *CounterCollector) Collect() admin.NodeCounters {
 		}
 	}
 	return p
+}
+
+func countFailingRuns(all []failingwork.Work) (byModule map[string]int) {
+	for _, w := range all {
+		if w.Kind == failingwork.Runs {
+			byModule = addCount(byModule, w.Module, w.Count)
+		}
+	}
+	return byModule
+}
+
+// diskProblems returns the problems of the first module that has any, because all modules share the data dir's disk.
+func (c *CounterCollector) diskProblems() []string {
+	for _, d := range c.Events().Disks() {
+		if problems := admin.DescribeDiskProblems(d); problems != nil && !d.Elsewhere {
+			return problems
+		}
+	}
+	return nil
 }
 
 // addProxiedRequests counts the requests that the gateway proxied to plain modules, which are only an http.Handler. They are recorded

@@ -19,7 +19,7 @@ const (
 )
 
 // incidentLog remembers the cluster's recent incidents in memory. It learns about nodes and moves from gossip, even while no client is
-// watching. It learns about schedules and parked events only while the nodes are polled.
+// watching. It learns about schedules, runs and parked events only while the nodes are polled.
 type incidentLog struct {
 	mu sync.Mutex
 	// entries are sorted by time, newest first.
@@ -133,8 +133,8 @@ func (l *incidentLog) recordMovesTo(n cluster.Node, v *cluster.View, now time.Ti
 	}
 }
 
-// recordCounters records the incidents that only a node's own counters show: failed schedules, newly parked events, and a crash that
-// this node did not witness.
+// recordCounters records the incidents that only a node's own counters show: failed schedules, undone runs, newly parked events, and
+// a crash that this node did not witness.
 func (l *incidentLog) recordCounters(n nodeSample, now time.Time) {
 	if n.counters == nil || n.state == admin.StateUnresponsive {
 		return
@@ -154,6 +154,12 @@ func (l *incidentLog) recordCounters(n nodeSample, now time.Time) {
 	}
 	for _, s := range n.counters.FailedSchedules {
 		addFailure("schedule "+s.Name, s.At, s.Describe(n.name))
+	}
+	for _, w := range n.counters.FailingWork {
+		if w.Kind.HasEnded() {
+			text, _ := admin.DescribeFailingWork(w)
+			addFailure(string(w.Kind)+" "+w.Name+" "+n.name, w.At, text)
+		}
 	}
 	for _, e := range n.counters.Events {
 		before := findOrZero(n.earlierCounters.Events, func(o admin.EventCount) bool { return o.Module == e.Module && o.Subscriber == e.Subscriber })

@@ -178,12 +178,14 @@ func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *mapS
 	snap.Rows, rows = layoutRows(nodes)
 	snap.Edges = buildEdges(nodes, rows, now)
 	snap.Dependencies = listDependencies(m.Modules)
-	snap.Work = findStuckWork(nodes, snap.Edges)
+	failingWork := mergeFailingWork(nodes)
+	snap.Work = findStuckWork(nodes, snap.Edges, failingWork)
 	snap.Brokers = mergeBrokerStatuses(nodes)
 	moves := unfinishedMoves(nodes)
 	snap.Moves = describeActiveMoves(moves)
 	snap.Problems = slices.Concat(findProblems(m.Modules, m.moduleHistory.missingSinceByModule(), nodes, snap.Edges, m.Advice),
-		workProblems(snap.Work, m.Advice), moveProblems(moves, m.Advice), scheduleProblems(nodes, m.Advice), canaryProblems(nodes, m.Advice),
+		parkedProblems(snap.Work, m.Advice), failingProblems(failingWork, m.Advice),
+		moveProblems(moves, m.Advice), scheduleProblems(nodes, m.Advice), canaryProblems(nodes, m.Advice),
 		brokerProblems(snap.Brokers, m.Advice))
 	SuggestMoveCommands(snap.Problems, moves, m.Advice)
 	for _, n := range nodes {

@@ -21,13 +21,16 @@ type CommandSuggester struct {
 	Start func(module string) string
 }
 
-// findProblems lists missing modules, unresponsive nodes and failing health checks.
+// findProblems lists missing modules, unresponsive nodes, full disks and failing health checks.
 func findProblems(all []kernel.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.LiveMapEdge, suggester CommandSuggester) []admin.ClusterProblem {
 	out := missingModuleProblems(all, missingSince, nodes, edges, suggester)
 	for _, n := range nodes {
 		if n.state == admin.StateUnresponsive {
 			out = append(out, admin.ClusterProblem{Text: "node " + n.name + " does not answer", Since: n.since, Command: suggester.Program + " members"})
 			continue
+		}
+		for _, problem := range cmp.Or(n.counters, new(admin.NodeCounters)).DiskProblems {
+			out = append(out, admin.ClusterProblem{Text: "node " + n.name + ": " + problem, Command: suggester.Program + " describe --cluster"})
 		}
 		for _, m := range n.modules {
 			if m.State == "failing" {

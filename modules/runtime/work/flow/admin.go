@@ -206,15 +206,3 @@ func (a Admin) Parked() map[string]int {
 	}
 	return counts
 }
-
-// Failing returns the recent number of runs that retry a step, for each module that has any. It reads only memory. The runs are counted
-// in the background, and only after a call, so the first result after a long pause is outdated.
-func (a Admin) Failing() map[string]int {
-	counts := make(map[string]int)
-	for _, u := range a {
-		if n := u.failing.lastCount(); n > 0 {
-			counts[u.store.p.DB.Module()] = n
-		}
-	}
-	return counts
-}

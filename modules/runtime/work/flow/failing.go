@@ -1,11 +1,15 @@
 package flow
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"sync/atomic"
+	"maps"
+	"slices"
+	"sync"
 	"time"
 
+	"holon/modules/runtime/work/failingwork"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/wake"
 )
@@ -52,44 +56,121 @@ func (t *table) findFailing(ctx context.Context, flow, key string, limit int) (f
 	return found, nil
 }
 
-func (t *table) countFailing(ctx context.Context) (count int64, err error) {
+// countFailing counts the failing runs of each flow, and gives the error of one.
+func (t *table) countFailing(ctx context.Context) ([]failingwork.Work, error) {
 	ctx, cancel := context.WithTimeout(ctx, failingCountTimeout)
 	defer cancel()
+	byFlow := make(map[string]failingwork.Work)
 	add := func(r *record) {
 		if r.isFailing() {
-			count++
+			reason := r.lastStep().String() + ": " + r.lastStep().Error
+			module := t.db.Module()
+			w := cmp.Or(byFlow[r.flow], failingwork.Work{Kind: failingwork.Runs, Module: module, Name: module + "." + r.flow, Reason: reason})
+			w.Count++
+			byFlow[r.flow] = w
 		}
 	}
-	err = t.forEachRecord(ctx, t.sql, add, t.own(`SELECT `+columns+` FROM {holon_flow_runs} WHERE `+mayBeFailing))
-	return count, err
+	err := t.forEachRecord(ctx, t.sql, add, t.own(`SELECT `+columns+` FROM {holon_flow_runs} WHERE `+mayBeFailing))
+	return slices.Collect(maps.Values(byFlow)), err
 }
 
 // failingCounter counts the failing runs of a module. A count reads all active runs, so it happens only while somebody asks for the result.
 type failingCounter struct {
 	table     *table
 	requested chan struct{}
-	count     atomic.Int64
+
+	// mu guards counts and nextCountAt.
+	mu          sync.Mutex
+	counts      []failingwork.Work
+	nextCountAt time.Time
 }
 
 // lastCount returns the result of the last count, and requests a new one.
-func (c *failingCounter) lastCount() int {
+func (c *failingCounter) lastCount() []failingwork.Work {
 	wake.Notify(c.requested)
-	return int(c.count.Load())
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.counts
 }
 
-// run counts after each request, with a pause between two counts, until ctx ends.
+// run counts after each request, until ctx ends.
 func (c *failingCounter) run(ctx context.Context) {
 	for {
 		select {
 		case <-c.requested:
+			c.countIfDue(ctx)
 		case <-ctx.Done():
 			return
 		}
-		began := time.Now()
-		count, err := c.table.countFailing(ctx)
-		if err == nil { // the module's health check reports a database that cannot be read
-			c.count.Store(count)
-		}
-		_ = wake.Sleep(ctx, max(upkeepInterval, failingCountPauseFactor*time.Since(began))) // the next round notices the end of ctx
 	}
+}
+
+// countIfDue counts, unless the pause after the last count still lasts or another count is running.
+func (c *failingCounter) countIfDue(ctx context.Context) {
+	began := time.Now()
+	if !c.beginCount(began) {
+		return
+	}
+	counts, err := c.table.countFailing(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err == nil { // the module's health check reports a database that cannot be read
+		c.counts = counts
+	}
+	c.nextCountAt = time.Now().Add(max(upkeepInterval, failingCountPauseFactor*time.Since(began)))
+}
+
+func (c *failingCounter) beginCount(now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now.Before(c.nextCountAt) {
+		return false
+	}
+	c.nextCountAt = now.Add(failingCountTimeout)
+	return true
+}
+
+// FailingWork implements failingwork.Reporter. The runs are counted in the background, and only after a call. So the first result after a long
+// pause is outdated, unless [Admin.CountFailing] comes before it.
+func (u *Upkeep) FailingWork() []failingwork.Work {
+	return slices.Concat(u.failing.lastCount(), u.store.reporter.undoneRuns.list())
+}
+
+// CountFailing brings the counts of failing runs up to date, unless they are only some seconds old.
+func (a Admin) CountFailing(ctx context.Context) {
+	for _, u := range a {
+		u.failing.countIfDue(ctx)
+	}
+}
+
+// undoneRuns counts the runs that this node has undone since their module started, by flow and kind.
+type undoneRuns struct {
+	module string
+
+	mu     sync.Mutex
+	counts []failingwork.Work
+}
+
+// add counts a run that was just undone. label is from classifyReason.
+func (u *undoneRuns) add(flow, label string, r *record) {
+	w := failingwork.Work{Kind: failingwork.UndoneRuns, Module: u.module, Name: flow, Count: 1, Reason: cmp.Or(r.Error, r.Reason), At: time.Now().UTC()}
+	switch label {
+	case "canceled":
+		return
+	case "refused":
+		w.Kind = failingwork.RefusedRuns
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if i := slices.IndexFunc(u.counts, func(o failingwork.Work) bool { return o.Kind == w.Kind && o.Name == flow }); i >= 0 {
+		w.Count += u.counts[i].Count
+		u.counts = slices.Delete(u.counts, i, i+1)
+	}
+	u.counts = append(u.counts, w)
+}
+
+func (u *undoneRuns) list() []failingwork.Work {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return slices.Clone(u.counts)
 }

@@ -12,8 +12,9 @@ import (
 
 // reporter tells operators and tests about the runs of one module that are parked or undone.
 type reporter struct {
-	log    *slog.Logger
-	undone *prometheus.CounterVec
+	log        *slog.Logger
+	undone     *prometheus.CounterVec
+	undoneRuns *undoneRuns
 	// onParked may be nil.
 	onParked func(flow, key, problem string)
 }
@@ -23,7 +24,10 @@ func newReporter(p Params) reporter {
 		Name: "holon_flow_runs_undone_total", Help: "Runs of flows whose undos have finished, by the reason to undo them.",
 		ConstLabels: prometheus.Labels{"module": p.DB.Module()},
 	}
-	return reporter{log: p.Log, undone: prometheus.NewCounterVec(options, []string{"flow", "reason"}), onParked: p.Test.OnParked}
+	return reporter{
+		log: p.Log, undone: prometheus.NewCounterVec(options, []string{"flow", "reason"}), onParked: p.Test.OnParked,
+		undoneRuns: &undoneRuns{module: p.DB.Module()},
+	}
 }
 
 // addFlow creates a flow's series, so that an alert sees their first increase.
@@ -44,6 +48,7 @@ func (p reporter) report(ctx context.Context, flow string, r *record) {
 	case Undone:
 		label, level := classifyReason(r)
 		p.undone.WithLabelValues(flow, label).Inc()
+		p.undoneRuns.add(flow, label, r)
 		p.log.Log(ctx, level, "a run of a flow is undone", r.logAttrs(flow, "reason", r.Reason, "err", r.Error)...)
 	default:
 	}

@@ -66,6 +66,7 @@ type replica struct {
 	core    *core.Core
 	store   core.Stores
 	worker  *links.Worker
+	mails   *links.Queue
 	sql     *moduledb.Queries[sqlconn.DBTX]
 	metrics *prometheus.Registry
 }
@@ -86,6 +87,7 @@ func (w *testEnv) replica(s links.Settings, server *moduledb.Server) *replica {
 	r.core, err = core.New(r.store, w, core.Settings{TokenTTL: time.Hour, MaxConcurrentHashes: 4, MaxWrongAttempts: 2, MailQueue: queue,
 		AccountPolicy: core.AccountPolicy{VerifyNewEmail: s.Verify, RequireVerified: w.requireVerified}}, w.now)
 	require.NoError(t, err)
+	r.mails = queue
 	r.Service = links.NewService(queue, r.core.Addresses, r.core.Passwords)
 	r.worker = links.NewWorker(queue, r.core.Addresses, links.MailComposer{ResetPage: "https://shop.test/r", VerifyPage: "https://shop.test/#/v"}, w)
 	require.NoError(t, db.Open(t.Context()))

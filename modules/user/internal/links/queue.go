@@ -13,6 +13,7 @@ import (
 
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/work/failingwork"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
@@ -50,6 +51,8 @@ type Queue struct {
 	added    wake.Signal
 	// hasWorker is true once a Worker has started on this node.
 	hasWorker atomic.Bool
+	// lastCounts is the last result of readQueueCounts, or nil.
+	lastCounts atomic.Pointer[db.QueueStateRow]
 }
 
 // NewQueue returns a mail queue that is stored in d. Call it before the database is opened.
@@ -161,6 +164,17 @@ func (q *Queue) readQueueCounts(ctx context.Context) (s db.QueueStateRow, err er
 	if err == nil {
 		q.metrics.waiting.Store(s.Waiting)
 		q.metrics.givenUp.Store(s.GivenUp)
+		q.lastCounts.Store(new(s))
 	}
 	return s, err
+}
+
+// FailingWork returns the mails that wait after a failure, as this node has last counted them.
+func (q *Queue) FailingWork() []failingwork.Work {
+	s := q.lastCounts.Load()
+	if s == nil || s.Failing == 0 {
+		return nil
+	}
+	module := user.Contract.Module
+	return []failingwork.Work{{Kind: failingwork.Mails, Module: module, Name: module, Count: int(s.Failing), Reason: s.Failure}}
 }

@@ -15,6 +15,7 @@ import (
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/work/failingwork"
 	"holon/modules/user"
 	"holon/modules/user/internal/links"
 	"holon/transport/runtime/testkit/testenv"
@@ -85,11 +86,17 @@ func TestLongOutageLosesNoMail(t *testing.T) {
 	require.Len(t, r.deliver(), 1)
 	require.Zero(t, r.queue().GivenUp)
 	require.Zero(t, r.queue().Items[0].Attempts)
+	require.Equal(t, []failingwork.Work{{Kind: failingwork.Mails, Module: "user", Name: "user", Count: 1, Reason: r.queue().Items[0].Error}}, r.mails.FailingWork())
 
 	r.send = func(context.Context, user.Mail) error { return errors.New("554 spam") }
 	r.pass(10 * time.Minute)
 	require.Len(t, r.deliver(), 1)
 	require.Zero(t, r.queue().GivenUp, "the day of retries begins after the outage")
+
+	r.send = nil
+	r.pass(time.Minute)
+	require.Len(t, r.deliver(), 1)
+	require.Empty(t, r.mails.FailingWork())
 }
 
 func TestResentMailKeepsItsTime(t *testing.T) {

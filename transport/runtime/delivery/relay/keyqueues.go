@@ -33,6 +33,7 @@ type queuedDelivery struct {
 	// postponements counts only the postponements during which the subscriber accepted other deliveries.
 	postponedAt   time.Time
 	postponements int
+	lastFailure   lastFailure
 	// savedReason is the error text that was last written to the log to explain why the delivery is postponed. reasonSavedAt is the
 	// time of that write.
 	savedReason   string

@@ -177,6 +177,7 @@ func (q *queue) requeueAndBackOff(batch []*queuedDelivery, reason error, onlySub
 	sq.refile()
 	for _, d := range batch {
 		d.postponedAt = now
+		d.lastFailure.recordPostponement(now, reason)
 		q.keys.requeue(d, b.until)
 	}
 	return b.hasManyFailures()

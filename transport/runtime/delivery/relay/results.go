@@ -141,6 +141,7 @@ func (r *resultRecorder) retry(d *queuedDelivery, decision jobs.Decision, reason
 		d.Attempts = decision.FailedAttempts
 		d.jitter = delay - decision.Delay
 		d.postponedAt = time.Time{}
+		d.lastFailure = lastFailure{reason: reason}
 		return due
 	})
 }
@@ -151,6 +152,7 @@ func (r *resultRecorder) pause(d *queuedDelivery, decision jobs.Decision, reason
 	r.queueOutcomeForSaving(d, model.Outcome{State: model.Retrying, Attempts: decision.FailedAttempts, Reason: reason, Due: due})
 	r.queue.requeue(d, func() time.Time {
 		d.snoozed = true
+		d.lastFailure = lastFailure{reason: reason}
 		return due
 	})
 }
@@ -162,6 +164,7 @@ func (r *resultRecorder) awaitUpgrade(d *queuedDelivery, err error) {
 	r.queue.neededUpgradeAt.Store(&now)
 	r.queue.requeue(d, func() time.Time {
 		d.postponements++
+		d.lastFailure.recordPostponement(now, err)
 		return now.Add(wake.Jitter(upgradeBackoff.Delay(d.postponements)))
 	})
 }
@@ -172,6 +175,7 @@ func (r *resultRecorder) postpone(d *queuedDelivery, err error) {
 	r.savePostponeReason(d, err, false)
 	r.queue.requeue(d, func() time.Time {
 		d.postponements++
+		d.lastFailure.recordPostponement(now, err)
 		d.postponedAt = now
 		return now.Add(wake.Jitter(pauseBackoff.Delay(d.postponements)))
 	})

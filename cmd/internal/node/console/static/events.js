@@ -71,6 +71,11 @@ const flags = filter => Object.entries(filter).filter(([, value]) => value).map(
 
 /** @typedef {{node: string, flag: string}} Place the node that has the events, and how a verb names it */
 
+/** Says why a subscriber's open deliveries do not go on. An outlet has its own sentence. @param {Backlog} b */
+const failureReasons = b => b.subscriber.startsWith('outlet.') ? nothing : html`
+  ${b.postponed ? html`<p class="reason failing">${b.postponed.toLocaleString('en')} postponed: <bdi>${b.postpone_reason}</bdi></p>` : nothing}
+  ${b.failing && b.retry_reason ? html`<p class="reason failing">${b.failing.toLocaleString('en')} failing: <bdi>${b.retry_reason}</bdi></p>` : nothing}`
+
 /** subscribers is what each has yet to get. What is parked is told with its reasons. @param {Backlog[]} backlog @param {Entry[]} parked @param {Outlet[]} outlets @param {(node: string) => Place} place */
 function subscribers(backlog, parked, outlets, place, then, scope, isPartial) {
   if (!backlog.length) return empty('No module subscribes to events.')
@@ -89,7 +94,7 @@ function subscribers(backlog, parked, outlets, place, then, scope, isPartial) {
       <td data-name="failing" class="n">${b.failing ? html`<a class="failing" href=${address('events', { ...filter, state: 'retrying' })}>${b.failing.toLocaleString('en')}</a>` : 0}</td>
       <td data-name="oldest" class="n">${b.oldest && b.open ? age(b.oldest) : '–'}</td>
       <td data-name="parked" class="n">${b.parked ? html`<a class="failing" href=${address('events', filter)}>${b.parked.toLocaleString('en')}</a>` : 0}</td>
-      <td>${outletTrouble(outlets.find(o => `outlet.${o.name}` === b.subscriber && o.module === b.module))}${[...reasons].sort((x, y) => y[1] - x[1]).slice(0, 5).map(([reason, n]) => html`<p class="reason">${n} × <bdi>${reason}</bdi></p>`)}
+      <td>${outletTrouble(outlets.find(o => `outlet.${o.name}` === b.subscriber && o.module === b.module))}${failureReasons(b)}${[...reasons].sort((x, y) => y[1] - x[1]).slice(0, 5).map(([reason, n]) => html`<p class="reason">${n} × <bdi>${reason}</bdi></p>`)}
         ${b.parked ? html`<div class="buttons">${retry(filter, taken, there, then, isPartial)} ${drop(filter, taken, there, then, isPartial)}</div>${command(`holon events retry${flags(filter)}${there.flag}`)}` : nothing}</td></tr>`
   })}</tbody></table>`
 }

@@ -27,7 +27,9 @@ export async function backlogWithin(whole, filter) {
     const isOwn = (/** @type {Entry} */ r) => r.subscriber === b.subscriber && r.topic.startsWith(`${b.module}.`)
     const open = [...waiting, ...retrying].filter(isOwn)
     const oldest = open.map(r => r.time).sort((x, y) => Date.parse(x) - Date.parse(y))[0]
-    return { ...b, open: open.length, oldest, failing: open.filter(r => r.attempts > 0).length, parked: parked.filter(isOwn).length }
+    // The node's reasons may be those of another tenant, and the list below has each delivery's own.
+    const counts = { open: open.length, failing: open.filter(r => r.attempts > 0).length, parked: parked.filter(isOwn).length }
+    return { ...b, ...counts, oldest, postponed: 0, retry_reason: '' }
   })
   return { backlog, parked, isPartial: pages.some(page => page.next) }
 }

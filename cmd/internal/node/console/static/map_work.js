@@ -13,9 +13,12 @@ export function stuckWorkOf(map, module) {
   const runs = (state, count) => count ? [{ state, count, text: many(count, `${state} run`), href: address('flows', { status: state }) }] : []
   /** @type {WorkItem[]} */
   const schedules = (work.failed_schedules || []).map(name => ({ state: 'failing', count: 1, text: `schedule ${name} failed`, href: '#/schedules' }))
+  /** @type {WorkItem[]} */
+  const mails = work.failing_mails ? [{ state: 'failing', count: work.failing_mails, text: many(work.failing_mails, 'unsent mail'), href: '#/nodes' }] : []
   return [
     ...events('parked', 'parked', work.parked_events), ...runs('parked', work.parked_runs),
-    ...events('failing', 'retrying', work.failing_events), ...runs('failing', work.failing_runs), ...schedules,
+    ...events('failing', 'retrying', work.failing_events), ...events('failing', 'waiting', work.postponed_events),
+    ...runs('failing', work.failing_runs), ...schedules, ...mails,
   ]
 }
 
