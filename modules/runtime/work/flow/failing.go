@@ -130,8 +130,8 @@ func (c *failingCounter) beginCount(now time.Time) bool {
 	return true
 }
 
-// FailingWork implements failingwork.Reporter. The runs are counted in the background, and only after a call. So the first result after a long
-// pause is outdated, unless [Admin.CountFailing] comes before it.
+// FailingWork implements failingwork.Reporter. The runs are counted in the background, and only after a call. So the first result after
+// a long pause is outdated, unless [Admin.CountFailing] comes before it.
 func (u *Upkeep) FailingWork() []failingwork.Work {
 	return slices.Concat(u.failing.lastCount(), u.store.reporter.undoneRuns.list())
 }

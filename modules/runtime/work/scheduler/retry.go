@@ -38,8 +38,8 @@ func (r Retry) after(err error, now time.Time, delays []time.Duration) Retry {
 	return next
 }
 
-// Due returns the time of the next attempt, or the zero time if there is none. A scheduled time replaces a later retry, because one run makes
-// up for all earlier ones. But it waits for the end of a pause.
+// Due returns the time of the next attempt, or the zero time if there is none. A scheduled time replaces a later retry, because one run
+// makes up for all earlier ones. But it waits for the end of a pause.
 func (s State) Due() time.Time {
 	retriesFirst := s.Retry.IsPaused || s.Next.IsZero() || s.Retry.At.Before(s.Next)
 	if retriesFirst && !s.Retry.At.IsZero() {

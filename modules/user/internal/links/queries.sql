@@ -19,7 +19,8 @@ SELECT * FROM mail_queue ORDER BY queued_at DESC LIMIT $1;
 UPDATE mail_queue SET account_id = $1, address = $2, due_at = $3, attempts = $4 WHERE id = $5;
 
 -- name: FailMail :exec
-UPDATE mail_queue SET due_at = sqlc.arg(due_at), failure = sqlc.arg(failure), given_up = sqlc.arg(given_up), attempts = sqlc.arg(failed_attempts)
+UPDATE mail_queue
+SET due_at = sqlc.arg(due_at), failure = sqlc.arg(failure), given_up = sqlc.arg(given_up), attempts = sqlc.arg(failed_attempts)
 WHERE id = sqlc.arg(id) AND attempts = sqlc.arg(attempts);
 
 -- name: RequeueMails :execrows

@@ -101,7 +101,8 @@ func (q *Queries) DueMails(ctx context.Context, arg DueMailsParams) ([]MailQueue
 }
 
 const failMail = `-- name: FailMail :exec
-UPDATE mail_queue SET due_at = $1, failure = $2, given_up = $3, attempts = $4
+UPDATE mail_queue
+SET due_at = $1, failure = $2, given_up = $3, attempts = $4
 WHERE id = $5 AND attempts = $6
 `
 
