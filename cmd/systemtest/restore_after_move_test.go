@@ -69,7 +69,8 @@ func TestRestoreFromBeforeAMove(t *testing.T) {
 	n := startFirstNode(t, false)
 	monday, _ := n.backUp("a")
 	n.start("b")
-	moved := n.mustRun("a", "move", "order", "--to", "b")
+	require.Contains(t, n.mustFail("a", "move", "order", "--to", "b"), "holon backup of node a will no longer include order")
+	n.mustRun("a", "move", "order", "--to", "b", "--accept", "snapshots")
 	n.placeOrder()
 
 	n.loseDisk("a")
@@ -77,7 +78,6 @@ func TestRestoreFromBeforeAMove(t *testing.T) {
 	n.start("a")
 	n.requireOrders(2)
 	n.running["a"].AwaitOutput("another node runs a restored module")
-	require.Contains(t, moved, "holon backup of node a will no longer include order")
 
 	n.stop("a", false)
 	require.Contains(t, n.mustRun("a", "restore", "--from", monday, "--replace"), "after this backup, and is left out")
@@ -142,8 +142,8 @@ func TestAdviceAroundAMove(t *testing.T) {
 	n.start("b", "--backup-to", "")
 	n.running["a"].awaitBackedUp()
 	beforeMove := time.Now()
-	require.Contains(t, n.mustRun("a", "move", "order", "--to", "b", "--dry-run"), "order will have NO continuous backup")
-	n.mustRun("a", "move", "order", "--to", "b")
+	require.Contains(t, n.mustFail("a", "move", "order", "--to", "b"), "order would have no continuous backup")
+	n.mustRun("a", "move", "order", "--to", "b", "--accept", "backup.to")
 	require.Contains(t, n.mustRun("a", "describe", "--cluster"), "order has no continuous backup: node b has no backup.to")
 
 	n.stop("b", false)

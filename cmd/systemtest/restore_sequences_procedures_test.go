@@ -72,7 +72,7 @@ func moveModule(s *sequence) bool {
 	to := map[string]string{"a": "b", "b": "a"}[s.model.home[module]]
 	// A source that was killed at the end of its last move completes that move after its restart, and refuses another one until then.
 	s.await(func() error {
-		out, err := s.nodes.runCommand("a", "move", module, "--to", to)
+		out, err := s.nodes.runCommand("a", "move", module, "--to", to, "--accept", "snapshots")
 		if err != nil && strings.Contains(out, "try again when that has ended") {
 			return errors.New(out)
 		}

@@ -33,7 +33,16 @@ type MoveRequest struct {
 	DryRun bool `json:"dry_run,omitempty"`
 	// Force starts the module from a complete copy of its database that the target node already has. The copy gets a new store ID, so
 	// it counts as a different database. Force is refused while any node serves the module.
-	Force bool `json:"force,omitempty"`
+	Force  bool           `json:"force,omitempty"`
+	Accept AcceptedLosses `json:"accept,omitempty"`
+}
+
+// AcceptedLosses names the losses in spite of which a module is to move. A refused move reports the names.
+type AcceptedLosses []string
+
+// Has reports whether the named loss is accepted. The name "all" accepts every loss.
+func (a AcceptedLosses) Has(name string) bool {
+	return slices.Contains(a, name) || slices.Contains(a, "all")
 }
 
 // MoveCancelRequest cancels the move of a module. That is possible only before the hand-over, at which the source node records that
@@ -74,9 +83,11 @@ type MovePlan struct {
 	// estimate.
 	PauseMS    float64 `json:"expected_pause_ms"`
 	PauseBasis string  `json:"expected_pause_basis"`
-	// Warnings has a sentence for each risk of the move: settings that differ between the nodes, migrations that will prolong the
-	// pause, and data that a forced move may lose.
+	// Warnings has a sentence for each risk of the move: accepted losses, migrations that will prolong the pause, and data that a
+	// forced move may lose.
 	Warnings []string `json:"warnings,omitempty"`
+	// LossesChecked is true if the target node refuses losses that are not accepted. A node of holon 0.6 only lists them in Warnings.
+	LossesChecked bool `json:"losses_checked,omitempty"`
 	// Running is true if the move was already running when the request arrived.
 	Running bool `json:"running,omitempty"`
 }

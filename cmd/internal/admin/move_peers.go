@@ -65,8 +65,9 @@ type MoveOffer struct {
 // PrepareMoveRequest prepares the target node for a module that will move there. The target checks that it can run the offered module.
 // If the request has a move ID, the target then accepts the messages of that move.
 type PrepareMoveRequest struct {
-	ID    string    `json:"id,omitempty"`
-	Offer MoveOffer `json:"offer"`
+	ID     string         `json:"id,omitempty"`
+	Offer  MoveOffer      `json:"offer"`
+	Accept AcceptedLosses `json:"accept,omitempty"`
 }
 
 // MoveMessageKind says what the node that receives a moving module must do with a [MoveMessage].

@@ -44,6 +44,8 @@ func newMoveCommand(e program.CommandEnvironment) *cobra.Command {
 		Use: "move MODULE --to NODE", Short: "move a module and its data to another node, while it serves",
 		Long: "move copies a module's data, events, timers and schedules to another running node, while the module serves. It then pauses calls " +
 			"for a moment, sends the last changes and hands the module over. Both nodes record the move, so their flags can stay as they are.\n\n" +
+			"Settings do not move. So move refuses a node on which the module would have other settings, or lack its backup, mail server, " +
+			"outlets or inlets.\n\n" +
 			"To start an empty node that waits for modules: holon run -m none --join ADDRESS\n\n" +
 			"Ctrl-C before the hand-over cancels the move. If the command ends in any other way, the nodes go on with the move: repeat the " +
 			"command to watch it. The exit code is 0 once the module runs on NODE, also if it ran there already.",
@@ -74,6 +76,8 @@ func newMoveCommand(e program.CommandEnvironment) *cobra.Command {
 			return runMove(nodes, req, output)
 		},
 	}
+	// This flag comes first, so that it takes the place of the flag for the setting accept.
+	c.Flags().StringSliceVar((*[]string)(&req.Accept), "accept", nil, "move in spite of these losses, by the `names` that a refused move prints; all accepts any")
 	finder.AddFlags(c)
 	output.AddFlag(c)
 	c.Flags().StringVar(&req.To, "to", "", "the `node` to move the module to")
@@ -234,5 +238,6 @@ func moveHeadline(p admin.MovePlan) string {
 // moveCommandLine returns the `holon move` command line for a request, to suggest to the operator. It repeats flags such as --data-dir
 // that the operator typed.
 func moveCommandLine(c *cobra.Command, o admin.MoveRequest) string {
-	return "holon move " + o.Module + " --to " + terminal.ShellQuote(o.To) + cmdutil.TextIf(o.From != "", " --from "+terminal.ShellQuote(o.From)) + cmdutil.TextIf(o.Force, " --force") + cmdutil.NodeFlagsAsTyped(c)
+	return "holon move " + o.Module + " --to " + terminal.ShellQuote(o.To) + cmdutil.TextIf(o.From != "", " --from "+terminal.ShellQuote(o.From)) + cmdutil.TextIf(o.Force, " --force") +
+		cmdutil.TextIf(len(o.Accept) > 0, " --accept "+terminal.ShellQuote(strings.Join(o.Accept, ","))) + cmdutil.NodeFlagsAsTyped(c)
 }

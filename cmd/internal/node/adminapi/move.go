@@ -113,7 +113,7 @@ func (m moveCoordinator) run(ctx context.Context) (plan admin.MovePlan, err erro
 // startMove starts moving the module away from sourceNode. It first fetches that node's description of the module, and has the
 // target node check the description. A dry run stops after this check.
 func (m moveCoordinator) startMove(ctx context.Context, sourceNode string) (plan admin.MovePlan, err error) {
-	var e admin.PrepareMoveRequest
+	e := admin.PrepareMoveRequest{Accept: m.request.Accept}
 	if err := m.post(ctx, sourceNode, admin.MoveOfferPath, m.request, &e.Offer); err != nil {
 		return plan, err
 	}
@@ -126,11 +126,24 @@ func (m moveCoordinator) startMove(ctx context.Context, sourceNode string) (plan
 	if !m.request.DryRun {
 		e.ID = rand.Text()
 	}
-	if err := m.post(ctx, m.request.To, admin.MoveExpectPath, e, &plan); err != nil || m.request.DryRun {
+	if err := m.post(ctx, m.request.To, admin.MoveExpectPath, e, &plan); err != nil {
+		return plan, err
+	}
+	if err := m.checkWarningsOfOldTarget(plan); err != nil || m.request.DryRun {
 		return plan, err
 	}
 	plan.ID, plan.Module, plan.From, plan.To = e.ID, m.request.Module, sourceNode, m.request.To
 	return plan, m.post(ctx, sourceNode, admin.MoveBeginPath, plan, &plan)
+}
+
+// checkWarningsOfOldTarget refuses a move whose target runs holon 0.6, and has warned instead of refusing. The target gives up a move that
+// does not begin.
+func (m moveCoordinator) checkWarningsOfOldTarget(plan admin.MovePlan) error {
+	if plan.LossesChecked || len(plan.Warnings) == 0 || m.request.Accept.Has("warnings") {
+		return nil
+	}
+	return errMoveRefused("choose a node without these warnings. To move anyway, run the same command with --accept warnings",
+		"the move may lose something: %s", strings.Join(plan.Warnings, " "))
 }
 
 // listMovesTimeout limits the wait for other nodes to list their unfinished module moves.

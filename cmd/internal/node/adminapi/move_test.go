@@ -54,6 +54,18 @@ func TestRepliesCannotChangeWhatMoves(t *testing.T) {
 	require.Equal(t, admin.MovePlan{ID: e.ID, Module: "order", From: "a", To: "b", Kind: admin.MoveCopy}, plan)
 }
 
+func TestTargetThatOnlyWarns(t *testing.T) {
+	t.Parallel()
+	replies := map[string]any{"b" + admin.MoveExpectPath: admin.MovePlan{Warnings: []string{"Node b has no backup.to."}}}
+	_, posted, err := coordinateMove(t, admin.MoveRequest{To: "b"}, "a", replies)
+	require.ErrorContains(t, err, "Node b has no backup.to")
+	require.NotContains(t, posted, "a"+admin.MoveBeginPath)
+
+	_, posted, err = coordinateMove(t, admin.MoveRequest{To: "b", Accept: admin.AcceptedLosses{"warnings"}}, "a", replies)
+	require.NoError(t, err)
+	require.Contains(t, posted, "a"+admin.MoveBeginPath)
+}
+
 func TestForcedMove(t *testing.T) {
 	t.Parallel()
 	now := time.Now()

@@ -10,8 +10,8 @@
 //
 //   - [Source] serves the requests on the source node. It runs an outgoingMove for each move. That uses a pageSender for the database's
 //     pages, and a runningModuleCopier if the module is running.
-//   - [Target] serves the requests on the target node. It checks the move (plan.go), and runs an incomingMove, whose pageReceiver writes
-//     the pages.
+//   - [Target] serves the requests on the target node. It checks the move (plan.go), refuses what the module would lose (losses.go), and
+//     runs an incomingMove, whose pageReceiver writes the pages.
 //   - [StartOrphanedModule] starts a module that has no source, as holon move --force does.
 //   - [ProgressTracker] holds the progress of moves, for the admin API, the log and the metrics.
 //   - [LocalModules] starts and stops the node's modules for both sides.
@@ -20,8 +20,8 @@
 //
 // Each step logs a line with the attribute "step". The list also says what a crash of either node, or a network partition, leaves behind.
 //
-//  1. expect: The target checks its certificate, database engine, migrations and disk space, and constructs the module. A dry run ends with
-//     the checks. A failure changes nothing.
+//  1. expect: The target checks its certificate, database engine, migrations, settings and disk space, and constructs the module. A dry
+//     run ends with the checks. A failure changes nothing.
 //  2. begin, copying, receiving, copied: The source sends changed pages, 1 MiB at a time, until the rest would take about 100 ms. The
 //     target writes them to incoming/, and syncs every 4 MiB. After a failure the target removes the partial copy.
 //  3. hold, held: The source adds a mark to the store (store.Tenure), makes new calls wait, lets running calls finish, stops the module

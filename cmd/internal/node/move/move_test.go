@@ -93,11 +93,18 @@ func TestThePlanRefusesAndWarns(t *testing.T) {
 		refused("node a is restarting module order")
 		release()
 
-		a.settings, b.settings = map[string]string{"order.x": "1", "order.y": "1"}, map[string]string{"order.x": "1", "outlets.z.topics": "t"}
+		a.settings = map[string]string{"order.fee": "250", "order.tax": "7"}
+		b.settings = map[string]string{"order.fee": "0", "order.tax": "7"}
+		a.params.NodeSettings = map[string]string{"backup.to": "/backups"}
+		refused("order.fee has another value on node b; node b has no backup.to")
+		tc.accepted = admin.AcceptedLosses{"backup.to"}
+		_, err = tc.expect("a", "b", false)
+		require.Regexp(t, "--accept order.fee$", errorHint(err))
+		tc.accepted = append(tc.accepted, "order.fee")
 		plan, err := tc.expect("a", "b", false)
 		require.NoError(t, err)
 		require.Contains(t, strings.Join(plan.Warnings, " "), "(order from 1 to 2), and runs them while calls wait")
-		require.Contains(t, strings.Join(plan.Warnings, " "), "will apply: order.y, outlets.z.topics.")
+		require.Contains(t, strings.Join(plan.Warnings, " "), "Accepted: order.fee has another value")
 		tc.requireOnlyHome("a") // the source was never told to begin
 	})
 }

@@ -26,8 +26,8 @@ const (
 // description, and the target compares the two.
 func describeModule(p *Params, module string) (offer admin.MoveOffer, err error) {
 	offer = admin.MoveOffer{
-		Module: module, Release: p.Node.Version, Engine: engineNone, Settings: p.Modules.ModuleSettings(module), NodeSettings: p.NodeSettings,
-		BackedUp: p.HasOnDemandBackup(),
+		Module: module, From: p.Node.Name, Release: p.Node.Version, Engine: engineNone,
+		Settings: p.Modules.ModuleSettings(module), NodeSettings: p.NodeSettings, BackedUp: p.HasOnDemandBackup(),
 	}
 	db := p.Modules.Store(module)
 	if db == nil {
@@ -68,8 +68,8 @@ func localStoreID(p *Params, module string) (string, error) {
 }
 
 // planMove runs on the target node, and checks whether the described module can move here. It returns the plan of the move with any
-// warnings, or the reason why the move is impossible.
-func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.MovePlan, error) {
+// warnings, or the reason why the move is refused.
+func planMove(ctx context.Context, p *Params, offer admin.MoveOffer, accepted admin.AcceptedLosses) (admin.MovePlan, error) {
 	plan := admin.MovePlan{Module: offer.Module, From: offer.From, To: p.Node.Name, Kind: admin.MoveNoFiles, Engine: offer.Engine, Bytes: offer.Bytes}
 	own, err := describeModule(p, offer.Module)
 	if err == nil {
@@ -98,6 +98,11 @@ func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.Move
 	if err != nil {
 		return plan, err
 	}
+	plan.Warnings, err = checkLosses(nodeComparison{source: offer, target: own}.losses(), accepted)
+	if err != nil {
+		return plan, err
+	}
+	plan.LossesChecked = true
 	if migrations != "" {
 		when := "while calls wait. Calls fail if that takes more than 4 s"
 		if plan.Kind == admin.MoveNoFiles || offer.Stopped {
@@ -106,7 +111,6 @@ func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.Move
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf("Node %s has newer migrations (%s), and runs them %s. The module cannot move back before node %s is upgraded.",
 			plan.To, migrations, when, offer.From))
 	}
-	plan.Warnings = append(plan.Warnings, compareSettings(offer, own, plan.To)...)
 	if offer.Stopped {
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf("The module is stopped on node %s. Node %s will start it.", offer.From, plan.To))
 	}
@@ -175,42 +179,6 @@ func compareMigrations(source, target admin.MoveOffer, targetNode string) (newer
 		parts = append(parts, fmt.Sprintf("%s from %d to %d", part, sourceVersion, targetVersion))
 	}
 	return strings.Join(parts, ", "), nil
-}
-
-// compareSettings returns warnings about the settings that affect a module and differ between the two nodes of its move. These include
-// settings of the whole node, such as backup.to.
-func compareSettings(source, target admin.MoveOffer, targetNode string) (warnings []string) {
-	var keys []string
-	targetKeys := slices.Collect(maps.Keys(target.Settings))
-	for _, key := range differingKeys(source.Settings, target.Settings) {
-		section, subKey, _ := strings.Cut(key, ".")
-		name, _, _ := strings.Cut(subKey, ".")
-		effect := map[string]string{"outlets": "be sent to", "inlets": "be received from"}[section]
-		if effect == "" || slices.ContainsFunc(targetKeys, func(k string) bool { return strings.HasPrefix(k, section+"."+name+".") }) {
-			keys = append(keys, key)
-			continue
-		}
-		warning := fmt.Sprintf("Node %s has no %s %s. Nothing will %s it until you add it there.", targetNode, strings.TrimSuffix(section, "s"), name, effect)
-		warnings = slices.Compact(append(warnings, warning))
-	}
-	for _, key := range differingKeys(source.NodeSettings, target.NodeSettings) {
-		isBackup := strings.HasPrefix(key, "backup.")
-		switch {
-		case isBackup && (source.Engine != engineSQLite || source.NodeSettings["backup.to"] == ""):
-		case !isBackup || target.NodeSettings["backup.to"] != "":
-			keys = append(keys, key)
-		case key == "backup.to":
-			warnings = append(warnings, fmt.Sprintf("Node %s has no backup.to, so %s will have NO continuous backup. What node %s has saved of it "+
-				"expires after backup.keep.", targetNode, source.Module, source.From))
-		}
-	}
-	if len(keys) > 0 {
-		warnings = append(warnings, fmt.Sprintf("These settings differ, and those of node %s will apply: %s.", targetNode, strings.Join(keys, ", ")))
-	}
-	if source.BackedUp && source.Engine == engineSQLite && !target.BackedUp {
-		warnings = append(warnings, fmt.Sprintf("holon backup of node %s will no longer include %s. Back up node %s too.", source.From, source.Module, targetNode))
-	}
-	return warnings
 }
 
 // differingKeys returns the sorted keys whose values differ between two maps. A missing key counts as the zero value.

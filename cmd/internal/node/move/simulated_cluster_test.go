@@ -32,6 +32,9 @@ const (
 // module gets a write before every message and at every step. Each start of the module checks that it has all writes, and that no
 // other node runs it.
 type testCluster struct {
+	// accepted are the losses that each move accepts.
+	accepted admin.AcceptedLosses
+
 	t *testing.T
 	// hasFiles is true if the module has an SQLite store.
 	hasFiles bool
@@ -215,7 +218,7 @@ func (tc *testCluster) expect(from, to string, dryRun bool) (admin.MovePlan, err
 	if err != nil {
 		return admin.MovePlan{}, err
 	}
-	e := admin.PrepareMoveRequest{Offer: offer}
+	e := admin.PrepareMoveRequest{Offer: offer, Accept: tc.accepted}
 	if !dryRun {
 		tc.ids++
 		e.ID = fmt.Sprint("move-", tc.ids)

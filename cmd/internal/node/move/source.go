@@ -85,7 +85,7 @@ func (s *Source) checkAndDescribeModule(ctx context.Context, module string) (adm
 	if err == nil && offer.Engine == engineSQLite {
 		err = addSQLiteSizeAndID(ctx, p, &offer)
 	}
-	offer.From, offer.Stopped = p.Node.Name, !running
+	offer.Stopped = !running
 	return offer, err
 }
 

@@ -63,7 +63,7 @@ func (t *Target) PrepareMove(ctx context.Context, req admin.PrepareMoveRequest) 
 	if err != nil {
 		return plan, err
 	}
-	if plan, err = planMove(ctx, p, offer); err == nil {
+	if plan, err = planMove(ctx, p, offer, req.Accept); err == nil {
 		_, err = measureCallLatencyMS(ctx, p, offer.From)
 	}
 	if plan.ID = req.ID; err == nil && req.ID != "" {
