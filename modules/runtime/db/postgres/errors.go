@@ -7,6 +7,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"regexp"
+	"slices"
 	"sync/atomic"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -122,6 +123,11 @@ func IsUniqueViolation(err error) bool { return sqlState(err) == "23505" }
 
 // IsInvalidText reports whether the server rejected a string with a NUL or with invalid UTF-8. SQLite accepts such strings.
 func IsInvalidText(err error) bool { return sqlState(err) == "22021" || sqlState(err) == "22P05" }
+
+// IsUnsupportedCall reports whether the server lacks a function, has disabled it, or denies it to the role.
+func IsUnsupportedCall(err error) bool {
+	return slices.Contains([]string{"0A000", "42883", "42501", "55000"}, sqlState(err))
+}
 
 // IsAlreadyExists reports whether err means that another session has just created the same row, table or type. IF NOT EXISTS does not
 // prevent this race. PostgreSQL reports it with several different error codes.

@@ -10,7 +10,8 @@
 //   - A record (record.go) is a run in memory, with its waiting events (mailbox.go), its values (values.go) and its errors (failure.go).
 //     spare.go lets code take over a run that it does not fit.
 //   - trace.go adds the steps, undos and waits to the time line of a request.
-//   - row.go and pages.go have the stored forms, and table.go the SQL. placeholder.go reads an older form. origin.go notices a restore.
+//   - row.go and pages.go have the stored forms, and table.go the SQL. placeholder.go reads an older form.
+//   - origin.go notices a restore, and recovery.go a server that has lost commits.
 //   - [Upkeep] (upkeep.go) counts parked runs and deletes expired ones. [Admin] (admin.go) serves operators, and [Check] (check.go) tries
 //     a release against the stored runs. A [Reader] (reader.go) shows them to a deploy. failing.go finds the runs that retry a step.
 //

@@ -208,6 +208,7 @@ func (j *job) save(ctx context.Context, r *record, wakes bool, wakeAt time.Time)
 	})
 	if err == nil {
 		r.version++
+		j.store.table.origin.recovery.noteSave(r, j.store.p.Now(), j.flow.Keep)
 		j.unsaved = nil
 	}
 	return err

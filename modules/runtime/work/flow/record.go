@@ -127,6 +127,8 @@ type record struct {
 	flow, key, problem      string
 	status                  Status
 	version, since, expires int64
+	// server identifies the PostgreSQL process from which the row was read without a lock. Otherwise it is empty.
+	server string
 
 	// pagedSteps is how many of the first Steps are in pages. frontier is the point after the last step, once the function has seen it.
 	pagedSteps int

@@ -34,7 +34,7 @@ type table struct {
 	// own turns a statement with table names in braces into one of holon's own.
 	own    func(string) string
 	now    func() time.Time
-	origin origin
+	origin *origin
 	pages  pageReader
 
 	selectSQL, lockSQL, insertSQL, updateSQL, insertPageSQL string
@@ -46,11 +46,12 @@ func newTable(db *moduledb.DB, now func() time.Time) *table {
 	t := &table{db: db, sql: moduledb.SQL(db), own: db.Unopened(db.Module()).OwnStatement, now: now}
 	t.origin = newOrigin(db, t.sql, t.own)
 	t.pages = newPageReader(t.sql, t.own)
-	t.selectSQL = t.own(`SELECT ` + columns + `, ` + t.origin.restoredAtSQL + ` FROM {holon_flow_runs} WHERE key = $1 AND flow = $2`)
+	t.selectSQL = t.own(`SELECT ` + columns + `, ` + t.origin.restoredAtSQL + `, ` + t.origin.serverSQL + `
+		FROM {holon_flow_runs} WHERE key = $1 AND flow = $2`)
 	t.lockSQL = t.own(`UPDATE {holon_flow_runs} SET version = version WHERE key = $1 AND flow = $2 RETURNING ` + columns)
 	t.insertSQL = t.own(`INSERT INTO {holon_flow_runs} (` + columns + `) VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT DO NOTHING`)
 	t.updateSQL = t.own(`UPDATE {holon_flow_runs} SET version = version + 1, status = $4, since = $5, expires = $6, problem = $7, data = $8
-		WHERE key = $1 AND flow = $2 AND version = $3`)
+		WHERE key = $1 AND flow = $2 AND version = $3 AND $9 IN ('', ` + t.origin.serverSQL + `)`)
 	// A run that is started again or taken over replaces its earlier pages.
 	t.insertPageSQL = t.own(`INSERT INTO {holon_flow_runs_pages} (key, flow, number, data) VALUES ($1, $2, $3, $4)
 		ON CONFLICT (key, flow, number) DO UPDATE SET data = excluded.data`)
@@ -66,9 +67,14 @@ func (t *table) transact(ctx context.Context, fn func(context.Context) error) er
 }
 
 // get returns a row, or sql.ErrNoRows. restoredAt is the Unix time at which the last restore was noticed, or 0. It is negative if
-// parkIfRestored has yet to see this database.
+// parkIfRestored has yet to see this database, or this process of its server.
 func (t *table) get(ctx context.Context, flow, key string) (r *record, restoredAt int64, err error) {
-	r, err = t.scanRecord(t.sql.QueryRowContext(ctx, t.selectSQL, key, flow, t.db.StoreID()).Scan, &restoredAt)
+	var server string
+	r, err = t.scanRecord(t.sql.QueryRowContext(ctx, t.selectSQL, key, flow, t.db.StoreID()).Scan, &restoredAt, &server)
+	r.server = server
+	if !t.origin.hasChecked(server) {
+		restoredAt = -1
+	}
 	return r, restoredAt, err
 }
 
@@ -88,13 +94,13 @@ func (t *table) insert(ctx context.Context, r *record) (isNew bool, err error) {
 }
 
 // update saves a row under its next version, with the result of nextPage. The transaction fails with errChanged if the stored version is not
-// that of r.
+// that of r, or if r was read from another process of the server.
 func (t *table) update(ctx context.Context, r *record, page []byte) error {
 	values, err := columnValues(r)
 	if err != nil {
 		return err
 	}
-	err = storage.ExecOne(ctx, t.sql, errChanged, t.updateSQL, values...)
+	err = storage.ExecOne(ctx, t.sql, errChanged, t.updateSQL, append(values, r.server)...)
 	if err != nil || page == nil {
 		return err
 	}
@@ -111,10 +117,15 @@ func (t *table) find(ctx context.Context, condition string, args ...any) (found 
 // expiredRuns selects the rows that have expired from the time $2 on, and by the time $1.
 const expiredRuns = `FROM {holon_flow_runs} WHERE expires > 0 AND expires BETWEEN $2 AND $1`
 
-// survey counts the parked runs, and reports whether any row has expired from the Unix microsecond from on.
+// survey counts the parked runs, and reports whether any row has expired from the Unix microsecond from on. It fails with errChanged if
+// parkIfRestored has yet to see this process of the server.
 func (t *table) survey(ctx context.Context, from int64, now time.Time) (parked int64, hasExpired bool, err error) {
-	query := t.own(`SELECT count(*), EXISTS (SELECT 1 ` + expiredRuns + `) FROM {holon_flow_runs} WHERE status = 'parked'`)
-	err = t.sql.QueryRowContext(ctx, query, now.UnixMicro(), from).Scan(&parked, &hasExpired)
+	query := t.own(`SELECT count(*), EXISTS (SELECT 1 ` + expiredRuns + `), ` + t.origin.serverSQL + ` FROM {holon_flow_runs} WHERE status = 'parked'`)
+	var server string
+	err = t.sql.QueryRowContext(ctx, query, now.UnixMicro(), from).Scan(&parked, &hasExpired, &server)
+	if err == nil && !t.origin.hasChecked(server) {
+		err = errChanged
+	}
 	return parked, hasExpired, err
 }
 

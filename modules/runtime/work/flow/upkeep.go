@@ -87,6 +87,9 @@ func (u *Upkeep) RunOnce(ctx context.Context) {
 			from = math.MaxInt64
 		}
 		parked, hasExpired, err := u.store.table.survey(ctx, from, p.Now())
+		if errors.Is(err, errChanged) && parkIfRestored(ctx, u.store) == nil { // at once, because a restart erases the evidence of a failover
+			continue
+		}
 		if err != nil { // the module's health check reports a database that cannot be read
 			return
 		}

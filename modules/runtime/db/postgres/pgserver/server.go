@@ -218,6 +218,12 @@ func (s *Server) Close() error {
 	return os.RemoveAll(s.dir)
 }
 
+// AddSetting overrides a setting from the server's next start on.
+func (s *Server) AddSetting(setting string) { s.settings = append(s.settings, setting) }
+
+// Dir returns the server's folder, which has the data in the subfolder "data".
+func (s *Server) Dir() string { return s.dir }
+
 // Running reports whether the server has not been killed since its last start.
 func (s *Server) Running() bool { return s.process.ProcessState == nil }
 

@@ -2,7 +2,8 @@
 // holon's own tests. Module authors use package modulestest.
 //
 // [Database] creates a database on a shared server, and [Start] starts a private [Server]. [StartPair] starts a primary with a
-// standby. [Pooler] puts PgBouncer in front of a server, and [StartLink] a slow or faulty network.
+// standby, and [StartWithArchive] a server for a point-in-time recovery. [Pooler] puts PgBouncer in front of a server, and [StartLink] a
+// slow or faulty network.
 package postgrestest
 
 import (

@@ -50,6 +50,14 @@ func (p *Pair) CancelWaits(t testing.TB) (stop func()) {
 	return stop
 }
 
+// MakeAsynchronous restarts the primary, whose commits then no longer wait for the standby.
+func (p *Pair) MakeAsynchronous(t testing.TB) {
+	t.Helper()
+	require.NoError(t, p.Primary.Kill())
+	p.Primary.process.AddSetting("synchronous_standby_names=")
+	require.NoError(t, p.Primary.Run())
+}
+
 // FailOver crashes the primary and promotes the standby. If the standby was killed, FailOver restarts it after the crash.
 func (p *Pair) FailOver(t testing.TB) {
 	t.Helper()
