@@ -100,7 +100,9 @@ func (b *backupCommand) backUpRunningNode(c *cobra.Command, e program.CommandEnv
 	if err := n.PostWithTimeout(c.Context(), admin.BackupTimeout, "/backup", admin.BackupRequest{To: b.to}, &taken); err != nil {
 		return err
 	}
-	fmt.Fprint(c.ErrOrStderr(), privateTmpWarning(taken.Dir))
+	if err := checkNotInPrivateTmp(taken.Dir); err != nil {
+		return err
+	}
 	if b.output == "json" {
 		return terminal.PrintJSON(c, taken)
 	}
@@ -115,15 +117,15 @@ func (b *backupCommand) backUpRunningNode(c *cobra.Command, e program.CommandEnv
 	return nil
 }
 
-// privateTmpWarning returns a warning if the node has written its backup into a folder for temporary files that this command does not
-// share. systemd gives a service such folders, and deletes them when the service stops.
-func privateTmpWarning(dir string) string {
+// checkNotInPrivateTmp fails if the node has written its backup into a folder for temporary files that this command does not share. systemd
+// gives a service such folders, and deletes them when the service stops.
+func checkNotInPrivateTmp(dir string) error {
 	isTemporary := strings.HasPrefix(dir, "/tmp/") || strings.HasPrefix(dir, "/var/tmp/")
 	if _, err := os.Stat(filepath.Join(dir, "manifest.json")); !isTemporary || !errors.Is(err, fs.ErrNotExist) {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("warning: only the node sees the backup in %s. Under systemd or in a container, that folder is deleted when the node stops: "+
-		"back up to a folder that lasts, such as the service's folder for backups in /var/lib\n", dir)
+	return exit.Errorf("back up to a folder that lasts, such as the service's folder for backups in /var/lib",
+		"only the node sees the backup in %s. Under systemd or in a container, that folder is deleted when the node stops", dir)
 }
 
 // backUpStoppedNode backs up a node that is not running. The command itself copies the node's SQLite files.

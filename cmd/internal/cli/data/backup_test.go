@@ -49,18 +49,18 @@ func TestPgDumpCommandNamesHiddenTables(t *testing.T) {
 	require.Contains(t, command, "rows of invoices from the node's role, so run it as a superuser or a role with BYPASSRLS")
 }
 
-func TestWarnsOfABackupInAPrivateTmp(t *testing.T) {
+func TestBackupInAPrivateTmpFails(t *testing.T) {
 	t.Parallel()
 	unseen := rand.Text()
-	require.Contains(t, privateTmpWarning("/tmp/"+unseen), "only the node sees the backup in /tmp/"+unseen)
-	require.Contains(t, privateTmpWarning("/var/tmp/"+unseen), "deleted when the node stops")
+	require.ErrorContains(t, checkNotInPrivateTmp("/tmp/"+unseen), "only the node sees the backup in /tmp/"+unseen)
+	require.ErrorContains(t, checkNotInPrivateTmp("/var/tmp/"+unseen), "deleted when the node stops")
 	dir := "/tmp/" + unseen
 	require.NoError(t, os.Mkdir(dir, 0o700))
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
-	require.NotEmpty(t, privateTmpWarning(dir), "the command sees another folder of that name")
+	require.Error(t, checkNotInPrivateTmp(dir), "the command sees another folder of that name")
 	require.NoError(t, os.WriteFile(dir+"/manifest.json", nil, 0o600))
-	require.Empty(t, privateTmpWarning(dir), "the command sees the backup too")
-	require.Empty(t, privateTmpWarning("/backups/"+unseen), "a folder on another machine may well last")
+	require.NoError(t, checkNotInPrivateTmp(dir), "the command sees the backup too")
+	require.NoError(t, checkNotInPrivateTmp("/backups/"+unseen), "a folder on another machine may well last")
 }
 
 func TestProgressOfALargeRestore(t *testing.T) {
