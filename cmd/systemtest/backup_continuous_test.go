@@ -165,7 +165,7 @@ func (s *backupFixture) loseDiskAndRestore() {
 	require.Empty(t, shown.UnsavedModules)
 	require.NoError(t, os.RemoveAll(s.dir))
 
-	output := runWithEnv(t, s.env, "restore", "-o", "json", "--config", "none", "--data-dir", s.dir)
+	output := runWithEnv(t, s.env, "restore", "--original-is-gone", "-o", "json", "--config", "none", "--data-dir", s.dir)
 	require.NotContains(t, output, "subscribers_ahead", "user has handled an event that order does not have")
 	s.start()
 	t.Logf("lag shown %s, killed %s later", shown.Lag(), killing.ended.Sub(asked).Round(time.Millisecond))

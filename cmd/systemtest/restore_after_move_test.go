@@ -160,7 +160,7 @@ func TestAdviceAroundAMove(t *testing.T) {
 	require.Regexp(t, restore+`.*\n.*is lost`, n.mustRun("a", "move", "order", "--to", "a", "--force", "--dry-run"))
 	require.Contains(t, n.mustRun("a", "describe", "--cluster"), "restore that node's backup into DIR")
 
-	n.mustRun("b", "restore", "--from", filepath.Join(n.backupTo, "b"))
+	n.mustRun("b", "restore", "--original-is-gone", "--from", filepath.Join(n.backupTo, "b"))
 	n.start("b")
 	n.requireOrders(2)
 	n.mustRun("a", "move", "order", "--to", "a")

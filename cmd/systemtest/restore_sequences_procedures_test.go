@@ -120,7 +120,7 @@ func loseDiskAndRestore(s *sequence) bool {
 	}
 	s.nodes.loseDisk(node)
 	s.model.loseDisk(node)
-	restoreBackup(s, node, backup, backup.data)
+	restoreBackup(s, node, backup, backup.data, "--original-is-gone")
 	s.nodes.start(node)
 	return true
 }
@@ -240,7 +240,7 @@ func loseNodeForGood(s *sequence) bool {
 	if backups := s.model.backupsWith("b", modules[0]); len(backups) > 0 && s.oneIn(2) {
 		s.writeAndCheck()
 		newest := backups[len(backups)-1]
-		replaceData(s, "a", newest, newest.data.clone(modules[0]), "--only", modules[0])
+		replaceData(s, "a", newest, newest.data.clone(modules[0]), "--only", modules[0], "--original-is-gone")
 	}
 	return true
 }

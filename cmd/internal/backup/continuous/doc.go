@@ -40,11 +40,11 @@
 // closed database. The next start continues the generation only if the database still has that fingerprint, and the target ends with that
 // transaction. A crash loses the bitmaps, so it costs a new generation with a full copy.
 //
-// Two copies of a data dir could both try to continue a generation. So files are created exclusively, and the first round after a start
-// uploads one module's file before the others. Only the node that creates that file writes the rest of the round.
-// The other node begins its own generation, and `holon describe` reports the conflict. Another node name does not separate the two copies.
-// While the original is stopped or idle, the copy counts as its successor, and deletes its generations after backup.keep. A node that
-// another node has replaced writes nothing more.
+// A node on a copy of a data dir ignores the MODULE.backup files, which record when their folder was created. A clone of a whole disk has
+// that time too, so two nodes could still try to continue one generation. Therefore files are created exclusively, and the first round
+// after a start uploads one module's file before the others. Only the node that creates that file writes the rest of the round. The other
+// node begins its own generation, and `holon describe` reports the conflict. While the original is stopped or idle, the clone counts as its
+// successor. A node that another node has replaced writes nothing more.
 //
 // # Files
 //

@@ -10,8 +10,33 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/datadir"
 	"holon/transport/runtime/testkit/testenv"
 )
+
+// TestCopyLeavesTheOriginalsBackupAlone runs a node on a copy of a stopped node's data dir, with the same name and target.
+func TestCopyLeavesTheOriginalsBackupAlone(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	n := newTestNode(t)
+	if datadir.BirthTime(n.dir).IsZero() {
+		t.Skip("the file system does not record when a folder was created")
+	}
+	n.start("order")
+	original := n.waitUntilCaughtUp()
+	n.stop()
+	before := n.files(original, "order", 0)
+
+	copied := t.TempDir()
+	require.NoError(t, os.CopyFS(copied, os.DirFS(n.dir)))
+	n.dir = copied
+	n.start("order")
+	n.write()
+	own := n.waitUntilCaughtUp()
+	require.NoError(t, n.w.retention.deleteExpiredGenerations(t.Context(), time.Now().Add(time.Hour)))
+	require.Equal(t, before, n.files(original, "order", 0))
+	require.Empty(t, n.generation(own).Follows)
+}
 
 // TestRetention rotates generations under load. Expired generations are deleted only if they are ancestors of the current one.
 func TestRetention(t *testing.T) {

@@ -212,6 +212,9 @@ func (b *backupReader) selectBackupToRestore(replaceExisting bool) (*archive.Res
 		return nil, b.checkNoRestoreTimeGiven()
 	}
 	s, found, err := b.findBackupHistories()
+	if err == nil && slices.ContainsFunc(found, s.isFromLocalDataDir) {
+		found = slices.DeleteFunc(found, func(h *archive.History) bool { return !s.isFromLocalDataDir(h) })
+	}
 	switch {
 	case err != nil:
 		return nil, err
@@ -380,8 +383,8 @@ func (b *backupReader) describeBackupHistory(h *archive.History) string {
 }
 
 // sameNodeNameAdvice is printed if two independent backups were written under the same node name.
-const sameNodeNameAdvice = "A node that starts on an empty disk begins a backup of its own, under the same name. After a loss, choose the backup that ends at the loss.\n" +
-	"    It is usually the older and larger one. The other is never deleted automatically: delete its generations yourself when you are sure."
+const sameNodeNameAdvice = "A node on a new data dir begins a backup of its own under the same name, also in a rehearsal. After a loss, choose the backup\n" +
+	"    with the lost node's last write. The other is never deleted automatically: delete its generations yourself when you are sure."
 
 // hasDuplicateNodeName reports whether another series of backups in the list has the same node name as h.
 func hasDuplicateNodeName(h *archive.History, all []*archive.History) bool {

@@ -128,7 +128,7 @@ func (v *verifyCommand) verifyBackup(address string, h *archive.History) (err er
 		case v.maxAge > 0 && age > v.maxAge:
 			next := "holon describe shows the node's backup"
 			if point != nil {
-				next += ". If it shows that nothing would be lost, the node is only idle: raise --max-age"
+				next += ". If it shows that nothing would be lost, the node is only idle: raise --max-age. If no node writes this backup any more, delete it"
 			}
 			return exit.Errorf(next, "backup %s is %s old, and --max-age is %s", address, age.Round(time.Millisecond), v.maxAge)
 		}

@@ -36,8 +36,11 @@ type restoreCommand struct {
 	onlyFlagSet     bool
 	replace, dryRun bool
 	redeliver       bool
-	output          terminal.OutputFormat
-	metadata        restoreMetadata
+	// isOriginalGone lets the restored data continue the continuous backup of another data dir. Only the operator can tell that from a
+	// rehearsal, because the backup of a lost node looks like that of an idle one.
+	isOriginalGone bool
+	output         terminal.OutputFormat
+	metadata       restoreMetadata
 }
 
 func newRestoreCommand(e program.CommandEnvironment) *cobra.Command {
@@ -49,6 +52,8 @@ func newRestoreCommand(e program.CommandEnvironment) *cobra.Command {
 			"moves the old files to a folder replaced-<time> in the data dir.\n\n" +
 			"--from is a folder from `holon backup`, or the address of a continuous backup: a folder or s3://bucket/prefix. Add /NODE if the " +
 			"address has several nodes. The default is backup.to. A continuous backup is restored to its newest data, or to the time in --at.\n\n" +
+			"A node on another data dir than the original begins a continuous backup of its own, so a rehearsal cannot harm the original's. " +
+			"After the loss of a machine, add --original-is-gone. The new backup then replaces the old one, which expires as usual.\n\n" +
 			"A module that has moved to another node since the backup stays there. To restore its older data instead, stop that node first, " +
 			"and name the module with --only.\n\n" +
 			"Events that were undelivered at the time of the backup are delivered after the next start. None takes effect twice, as long as " +
@@ -64,6 +69,7 @@ func newRestoreCommand(e program.CommandEnvironment) *cobra.Command {
 	c.Flags().StringSliceVar(&r.reader.only, "only", nil, "restore only these modules; the others keep their present data")
 	c.Flags().BoolVar(&r.replace, "replace", false, "replace existing data, which moves to a folder in the data dir")
 	c.Flags().BoolVar(&r.redeliver, "redeliver", false, "restore an old backup even if other modules may then handle some events twice")
+	c.Flags().BoolVar(&r.isOriginalGone, "original-is-gone", false, "take over the continuous backup of a lost data dir; never use this in a rehearsal")
 	c.Flags().BoolVar(&r.dryRun, "dry-run", false, "verify the backup and show the effects of a restore, but change nothing")
 	r.output.AddFlag(c)
 	return c
@@ -213,6 +219,9 @@ func (r *restoreCommand) loadMetadata(point *archive.RestorePoint, m backup.Mani
 		return nil, fmt.Errorf("cannot read its record of the node's other modules: %w", err)
 	}
 	r.metadata.Named = r.onlyFlagSet
+	if point != nil && r.isOriginalGone {
+		r.metadata.Follows = point.Predecessors()
+	}
 	return json.Marshal(r.metadata)
 }
 
@@ -319,6 +328,14 @@ func warnOfMovedModules(c *cobra.Command, dir string, restored []string) {
 	}
 }
 
+// continuesBackup reports whether the data dir's next generation will follow the generation that was restored.
+func continuesBackup(dataDir string, point *archive.RestorePoint) bool {
+	return slices.ContainsFunc(point.Modules, func(module string) bool {
+		state, _ := archive.ReadModuleState(dataDir, module) // the node ignores an unreadable record too
+		return slices.Contains(state.Follows, point.Generation.ID)
+	})
+}
+
 // writeRestoreResult prints the result of a restore: the time of the data, where the old files are, and each module's event counts.
 func (r *restoreCommand) writeRestoreResult(w io.Writer, done backup.RestoreResult, from string, point *archive.RestorePoint) error {
 	dir, at := r.reader.settings.Config.Data.Dir, done.Manifest.TakenAt.Format(time.RFC3339)
@@ -329,6 +346,10 @@ func (r *restoreCommand) writeRestoreResult(w io.Writer, done backup.RestoreResu
 	}
 	writeRestorePoint(w, point, r.reader.at.Time)
 	r.metadata.writeMissingModules(w, point, done.Manifest)
+	if point != nil && !continuesBackup(dir, point) {
+		fmt.Fprintln(w, "a node on this data dir begins a continuous backup of its own, and never deletes the original's. If this is no rehearsal, "+
+			"repeat the command with --replace --original-is-gone before you start the node, or delete the old generations yourself later")
+	}
 	if done.Replaced != "" {
 		names := make([]string, 0, len(done.Stores))
 		for _, s := range done.Stores {

@@ -20,8 +20,8 @@ import (
 // run. A restore saves it on disk, so that it can finish after a crash without reading the backup again.
 type restoreMetadata struct {
 	topology.Snapshot
-	// Follows identifies the full copies in a continuous backup that the restored data was built from. It is empty for a one-time
-	// backup.
+	// Follows identifies the generations of a continuous backup that the restored data takes over, so that they expire. It is empty
+	// without --original-is-gone.
 	Follows []archive.ID `json:"follows"`
 	// Named is true if the operator selected the modules with --only.
 	Named bool `json:"named,omitempty"`
@@ -44,7 +44,8 @@ func parseRestoreMetadata(point *archive.RestorePoint, m backup.Manifest) (metad
 		return metadata, err
 	}
 	node := moves.Node{Name: point.Node()}
-	metadata.Cluster, metadata.Follows, metadata.Nodes = point.Generation.Cluster, point.Predecessors(), append(metadata.Nodes, node.Name, point.Generation.ID.Node())
+	metadata.Cluster = point.Generation.Cluster
+	metadata.Nodes = append(metadata.Nodes, node.Name, point.Generation.ID.Node())
 	for module, id := range point.StoreIDs() {
 		metadata.Stores[module] = cmp.Or(metadata.Stores[module], topology.Store{ID: id})
 	}
@@ -64,8 +65,8 @@ func parseRestoreMetadata(point *archive.RestorePoint, m backup.Manifest) (metad
 // newRestoreMetadataWriter returns the last step of a restore: a function that writes the backup's [restoreMetadata], given as JSON, into the
 // data dir. With that information, the node starts the right modules even if its flags are unchanged.
 //
-// The function also records which backups the restored and the replaced data belong to. The node's continuous backup then continues
-// both.
+// The function also records the generations that the node's continuous backup continues: those of the replaced data, and any that the
+// restore takes over.
 func newRestoreMetadataWriter(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
 	return func(done backup.RestoreResult, raw json.RawMessage) error {
 		var metadata restoreMetadata

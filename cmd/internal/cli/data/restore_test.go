@@ -88,7 +88,7 @@ func TestRestoreToAnInstant(t *testing.T) {
 	require.Contains(t, r.run(exit.Failed, from+" --only payment"), "has no backup with payment")
 	require.Contains(t, r.run(exit.Failed, "restore --replace"), "--replace needs --from", "the data dir is not known to be of that node")
 
-	require.Contains(t, r.run(exit.OK, "restore --at 1m"), "the backup has no change between then and")
+	require.Contains(t, r.run(exit.OK, "restore --at 1m --original-is-gone"), "the backup has no change between then and")
 	require.Equal(t, []int{4, 4}, []int{r.rows("user"), r.rows("order")})
 	require.NoDirExists(t, store.RestoreDir(r.dir))
 	record, err := archive.ReadModuleState(r.dir, "user")
@@ -119,6 +119,41 @@ func TestRestoreToAnInstant(t *testing.T) {
 	require.Equal(t, []int{2, 2}, []int{r.rows("user"), r.rows("order")})
 }
 
+// TestRehearsalLeavesTheRealBackupAlone restores the backup of an idle node elsewhere, and backs that data up under the same name.
+func TestRehearsalLeavesTheRealBackupAlone(t *testing.T) {
+	testenv.Slow(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	root, user := targettest.NewFolderTarget(t), archivetest.NewStore(t, "user")
+	original := archivetest.BeginGeneration(t, root, "shop", anHourAgo, nil, user)
+	original.WriteRounds(2)
+	// backUp writes the generation with which a node would begin, and returns those that it would delete later.
+	backUp := func(r restorer, began time.Time) []*archive.Generation {
+		state, err := archive.ReadModuleState(r.dir, "user")
+		require.NoError(t, err)
+		w := archivetest.BeginGeneration(t, root, "shop", began, archive.Predecessors(state), archivetest.NewStore(t, "user"))
+		all, err := archive.ListGenerations(t.Context(), root)
+		require.NoError(t, err)
+		expired, err := archive.ExpiredGenerations(t.Context(), all, w.Generation, time.Now())
+		require.NoError(t, err)
+		return expired
+	}
+
+	rehearsal := newRestorer(t)
+	printed := rehearsal.run(exit.OK, "restore --from "+root.String())
+	require.Empty(t, backUp(rehearsal, anHourAgo.Add(10*time.Minute)))
+	require.Contains(t, printed, "--original-is-gone")
+	require.Contains(t, newRestorer(t).run(exit.Failed, "restore --from "+root.String()), "does not choose between them")
+
+	production := newRestorer(t, "HOLON_BACKUP_TO="+root.String())
+	require.NotContains(t, production.run(exit.OK, "restore --original-is-gone --from "+original.Address()), "--original-is-gone")
+	production.run(exit.OK, "restore --replace")
+	require.Equal(t, 2, production.rows("user"), "a data dir knows its own backup")
+	expired := backUp(production, anHourAgo.Add(20*time.Minute))
+	require.Len(t, expired, 1)
+	require.Equal(t, original.ID, expired[0].ID)
+}
+
 func TestRestoreRefusesAmbiguousBackups(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SkipIfRace(t)
@@ -129,7 +164,7 @@ func TestRestoreRefusesAmbiguousBackups(t *testing.T) {
 	}
 	r := newRestorer(t)
 	refused := r.run(exit.Failed, "restore --replace --from "+root.String())
-	require.Contains(t, refused, "A node that starts on an empty disk")
+	require.Contains(t, refused, "A node on a new data dir")
 	require.Len(t, advisedCommands(refused), 3, refused)
 	for i, command := range advisedCommands(refused) {
 		r.run(exit.OK, command)
@@ -140,7 +175,7 @@ func TestRestoreRefusesAmbiguousBackups(t *testing.T) {
 	require.Equal(t, 3, strings.Count(r.run(exit.OK, "backup verify --from "+root.String()), " is good"))
 
 	named := newRestorer(t, "HOLON_BACKUP_TO="+root.String(), "HOLON_NAME=b")
-	named.run(exit.OK, "restore")
+	named.run(exit.OK, "restore --original-is-gone")
 	require.Equal(t, 3, named.rows("user"))
 	named.env = named.env[:1]
 	proof := named.run(exit.OK, "backup verify")
@@ -228,7 +263,7 @@ func TestRestoreIsFinishedWithoutTheBackup(t *testing.T) {
 	require.NoError(t, os.MkdirAll(obstacle, 0o700))
 	require.NoError(t, os.MkdirAll(store.RestoreDir(r.dir), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(store.RestoreDir(r.dir), "user.db.tmp"), []byte("left by kill -9"), 0o600))
-	command := "restore --at 1m --from " + root.String()
+	command := "restore --at 1m --original-is-gone --from " + root.String()
 	require.Contains(t, r.run(exit.Corrupt, command), "repeat the command")
 	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: "other", DataDir: r.dir, Only: []string{"user"}, Placed: newRestoreMetadataWriter(r.dir, ""),
 		Fetch: func(context.Context, string) (backup.Manifest, error) { return backup.Manifest{}, nil }})

@@ -19,7 +19,8 @@
 //
 // A generation follows the generations that held the same data before it. The data dir records them in a [ModuleState] for each module.
 // Generations that are not linked in this way hold different data, even if their node has the same name. A restore does not choose
-// between them, and retention never deletes one because of the other.
+// between them, and retention never deletes one because of the other. A restore into another data dir makes no such link, unless the
+// operator says that the original is gone.
 //
 // A generation replaces the generations that it follows, so no clock decides which is the newest. Times show only whether a generation
 // continued after its successor, as happens if a data dir is copied and the original keeps running. A restore then lists both. A node whose

@@ -34,19 +34,31 @@ type ModuleState struct {
 	Closed string    `json:"closed,omitempty"`
 }
 
+// stateFile is the stored form of a ModuleState.
+type stateFile struct {
+	ModuleState
+	// DataDirBirth is the datadir.BirthTime of the data dir that has written the file, or zero if that is unknown.
+	DataDirBirth time.Time `json:"data_dir_birth,omitzero"`
+}
+
 func stateFilePath(dataDir, module string) string { return filepath.Join(dataDir, module+".backup") }
 
-// ReadModuleState reads the file MODULE.backup in the data dir. It returns the zero ModuleState if the file does not exist.
-func ReadModuleState(dataDir, module string) (state ModuleState, err error) {
+// ReadModuleState reads the file MODULE.backup in the data dir. It returns the zero ModuleState if the file does not exist. It also does so
+// in a copy of the data dir, whose node must neither continue nor delete the generations of the original.
+func ReadModuleState(dataDir, module string) (ModuleState, error) {
+	var file stateFile
 	path := stateFilePath(dataDir, module)
 	text, err := datadir.ReadIfExists(path)
 	if err == nil && text != nil {
-		err = formats.Decode(path, text, Format, &state)
+		err = formats.Decode(path, text, Format, &file)
 	}
 	if err != nil {
 		return ModuleState{}, fmt.Errorf("read %s: %w", path, err)
 	}
-	return state, nil
+	if !file.DataDirBirth.IsZero() && !file.DataDirBirth.Equal(datadir.BirthTime(dataDir)) {
+		return ModuleState{}, nil
+	}
+	return file.ModuleState, nil
 }
 
 // WriteModuleState durably replaces the file MODULE.backup in the data dir. The caller holds the module's lock, or has just released
@@ -54,7 +66,7 @@ func ReadModuleState(dataDir, module string) (state ModuleState, err error) {
 func WriteModuleState(dataDir, module string, state ModuleState) error {
 	state.Format = Format
 	path := stateFilePath(dataDir, module)
-	text, err := json.Marshal(state)
+	text, err := json.Marshal(stateFile{ModuleState: state, DataDirBirth: datadir.BirthTime(dataDir)})
 	if err == nil {
 		err = datadir.ReplaceFileAsDirOwner(path, text)
 	}
