@@ -20,9 +20,9 @@ import (
 // The module's constructors can then take a *steps.Store. The module needs no [Database]: holon then adds one for the runs.
 func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
 	return func(m kernel.Module) kernel.Module {
-		d := flow.Definition{Name: f.Name, Version: f.Version, Timeout: f.Timeout, Keep: f.Keep, Retry: f.Retry}
+		d := flow.Definition{Name: f.Name, Input: reflect.TypeFor[In](), Version: f.Version, Timeout: f.Timeout, Keep: f.Keep, Retry: f.Retry}
 		topic := flow.Topic(f.Name)
-		args := []reflect.Type{reflect.TypeFor[*steps.Run](), reflect.TypeFor[In]()}
+		args := []reflect.Type{reflect.TypeFor[*steps.Run](), d.Input}
 		results := flowResults(run)
 		constructor, ok := wiring.Inject(run, args, results, func(call wiring.Call) []flow.Definition {
 			bound := d

@@ -31,9 +31,10 @@ const (
 	maxSteps = 1000
 )
 
-// Definition is a steps.Flow without its type of input. Signals are the topics that Body may wait for.
+// Definition is a steps.Flow without its type parameter. Signals are the topics that Body may wait for.
 type Definition struct {
 	Name          string
+	Input         reflect.Type
 	Version       int
 	Timeout, Keep time.Duration
 	Retry         []time.Duration
@@ -64,7 +65,7 @@ type CrashHook func(flow, key string, position int, step Step) bool
 type TestHooks struct {
 	Crash    CrashHook
 	OnParked func(flow, key, problem string)
-	// IsStrict adds replays, so that a function which differs only in some calls is parked too.
+	// IsStrict adds replays before each step, so that a function which differs between calls is parked without a wait or a crash.
 	IsStrict bool
 }
 
@@ -161,15 +162,16 @@ func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline
 	if key, err = s.storedKey(ctx, flow, key); err != nil {
 		return false, err
 	}
-	err = s.createOrChange(ctx, flow, key, func(_ context.Context, r *record) (bool, error) {
+	err = s.createOrChange(ctx, flow, key, func(ctx context.Context, r *record) (bool, error) {
 		if replacesUndone && r.status == Undone {
 			r.reset()
 		}
 		started = r.status == unstarted
-		if started {
-			s.begin(ctx, f, r, data, deadline)
+		if !started {
+			return false, s.requireSameInput(ctx, r, f.Input, data)
 		}
-		return started, nil
+		s.begin(ctx, f, r, data, deadline)
+		return true, nil
 	})
 	if err != nil {
 		return false, err

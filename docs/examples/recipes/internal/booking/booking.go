@@ -35,13 +35,17 @@ type booking struct {
 
 type ticket struct {
 	Seat  string `json:"seat"`
+	Owner string `json:"owner"`
 	Email string `json:"email"`
 }
+
+// key includes the owner, because a seat that was freed gets another ticket.
+func (t ticket) key() string { return t.Seat + " " + t.Owner }
 
 var (
 	bookMethod = contract.Method[seatRequest, booking]{Name: "booking.book", Callers: []contract.Caller{contract.Gateway}}
 	getMethod  = contract.Method[seatRequest, booking]{Name: "booking.get", Callers: []contract.Caller{contract.Gateway}, Idempotent: true}
-	issueFlow  = steps.Flow[ticket]{Name: "booking.issue", Key: func(t ticket) string { return t.Seat }, Deadline: 48 * time.Hour}
+	issueFlow  = steps.Flow[ticket]{Name: "booking.issue", Key: ticket.key, Deadline: 48 * time.Hour}
 )
 
 // Module returns the booking module. The program must allow it to call user.Get.
@@ -88,7 +92,7 @@ func (s *service) book(ctx context.Context, r seatRequest) (booking, error) {
 		if _, err := s.db.ExecContext(ctx, `INSERT INTO bookings (seat, owner) VALUES ($1, $2)`, r.Seat, me.ID); err != nil {
 			return err
 		}
-		_, err := issueFlow.Start(ctx, s.runs, ticket{Seat: r.Seat, Email: me.Email})
+		_, err := issueFlow.Start(ctx, s.runs, ticket{Seat: r.Seat, Owner: me.ID, Email: me.Email})
 		return err
 	})
 	if storage.IsUnique(err) {
