@@ -28,8 +28,8 @@ type FlowValue struct {
 	Omitted string `json:"omitted,omitempty"`
 }
 
-// FlowChangeRequest is the body of POST /flows/cancel, resume, drop and restart. It selects one run by Key, or All parked runs of the flow.
-// With All, Owner.Tenant limits the runs to those of one tenant.
+// FlowChangeRequest is the body of POST /flows/cancel, resume, park, drop and restart. It selects one run by Key, or All parked runs of the
+// flow. With All, Owner.Tenant limits the runs to those of one tenant.
 type FlowChangeRequest struct {
 	Flow string `json:"flow"`
 	Key  string `json:"key,omitempty"`

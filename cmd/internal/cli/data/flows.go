@@ -39,6 +39,10 @@ The values need the node's admin token. Secrets in them are masked, and a value 
 
 The new run replaces the old one, and has new idempotency keys. So it repeats every effect that was not undone,
 such as the payment of a dropped run.`
+	flowsParkHelp = `Keep a waiting run from any further attempt, until you resume, cancel or drop it.
+
+Use it for a run that keeps failing in a step that cannot be undone, as during an outage. Once the run is parked,
+find out whether that step has had its effect. If not, you can cancel the run.`
 	flowsForceHelp = `
 
 With --force, the running code takes over a run that it does not fit. Recorded steps are matched by name, and do not
@@ -63,6 +67,7 @@ func newFlowsCommand(e program.CommandEnvironment) *cobra.Command {
 		Use: "cancel FLOW [KEY]", Short: "stop a run, and undo its steps", RunE: f.change,
 		Long: "Stop a run, and undo its steps." + flowsForceHelp,
 	}
+	park := &cobra.Command{Use: "park FLOW KEY", Short: "keep a waiting run from any further attempt", Long: flowsParkHelp, RunE: f.change}
 	drop := &cobra.Command{Use: "drop FLOW [KEY]", Short: "end a run as it is, with no further step or undo", RunE: f.change}
 	restart := &cobra.Command{Use: "restart FLOW KEY", Short: "start an undone or dropped run again", Long: flowsRestartHelp, RunE: f.change}
 	for _, c := range []*cobra.Command{resume, cancel, drop} {
@@ -71,16 +76,16 @@ func newFlowsCommand(e program.CommandEnvironment) *cobra.Command {
 	for _, c := range []*cobra.Command{resume, cancel} {
 		c.Flags().BoolVar(&f.isForced, "force", false, "let the running code take over a run that it does not fit")
 	}
-	for _, c := range []*cobra.Command{show, resume, cancel, drop, restart} {
+	for _, c := range []*cobra.Command{show, resume, cancel, park, drop, restart} {
 		addOwnerFlags(&f.owner, c, e.Program, "run")
 	}
-	all := []*cobra.Command{list, show, resume, cancel, drop, restart}
+	all := []*cobra.Command{list, show, resume, cancel, park, drop, restart}
 	for _, c := range all {
 		c.Args = cmdutil.ArgsFromUsage
 		f.finder.AddFlags(cmdutil.WithVerbatimOutput(e, c))
 		f.output.AddFlag(c)
 	}
-	return cmdutil.CommandGroup(&cobra.Command{Use: "flows", Short: "list the runs of flows; resume, cancel, drop or restart them"}, all...)
+	return cmdutil.CommandGroup(&cobra.Command{Use: "flows", Short: "list the runs of flows; resume, cancel, park, drop or restart them"}, all...)
 }
 
 // askNodesForRuns returns the responses of the nodes that have runs, and warns of the nodes that have not answered. It fails if only those
@@ -193,7 +198,7 @@ func (f *flowsCommand) change(c *cobra.Command, args []string) error {
 	if len(args) > 1 {
 		req.Key = tenancy.AsListed(args[1]) // JSON cannot hold every key
 	}
-	if req.Key == "" && c.Name() == "restart" {
+	if req.Key == "" && c.Flags().Lookup("parked") == nil {
 		return exit.UsageError(c, "give the KEY of a run")
 	}
 	if hasKey := req.Key != ""; hasKey == req.All {

@@ -22,7 +22,7 @@ type FlowHandler struct {
 func (h *FlowHandler) mount(mux *http.ServeMux, auth *Auth) {
 	mux.HandleFunc("GET /flows", jsonHandler(h.listRuns))
 	mux.HandleFunc("GET /flows/run", jsonHandler(h.showRun))
-	for _, verb := range []string{"cancel", "resume", "drop", "restart"} {
+	for _, verb := range []string{"cancel", "resume", "park", "drop", "restart"} {
 		mux.HandleFunc("POST /flows/"+verb, auth.commandHandler("flows "+verb, h.changeRuns(verb)))
 	}
 	for _, verb := range []string{"cancel", "resume"} {
@@ -108,8 +108,8 @@ func (h *FlowHandler) storedKey(ctx context.Context, flow, key string, owner adm
 func validateFlowChange(verb string, req admin.FlowChangeRequest) error {
 	hasKey := req.Key != ""
 	switch {
-	case verb == "restart" && (req.All || !hasKey):
-		return status.New(status.Invalid, "", `restart takes the "key" of one run, and not "all"`)
+	case (verb == "restart" || verb == "park") && (req.All || !hasKey):
+		return status.New(status.Invalid, "", `%s takes the "key" of one run, and not "all"`, verb)
 	case req.All == hasKey:
 		return status.New(status.Invalid, "", `give either the "key" of a run, or "all": true for all parked runs of the flow`)
 	case req.All && req.NoTenant:

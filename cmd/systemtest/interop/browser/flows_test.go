@@ -64,6 +64,7 @@ func TestRepairFlowsByKeyboard(t *testing.T) {
 	for _, action := range []struct{ key, button, verb, done string }{
 		{"asleep", "Cancel run", "cancel", "canceled"},
 		{"declined", "Restart", "restart", "restarted"},
+		{"bank-down", "Park", "park", "parked"},
 		{"bank-down", "Resume", "resume", "resumed"},
 		{map[string]string{"no-mail": "paid-twice", "paid-twice": "no-mail"}[key], "Drop", "drop", "dropped"},
 	} {

@@ -126,8 +126,8 @@ func (a Admin) Show(ctx context.Context, flow, key string) (State, Values, error
 }
 
 // Change applies a verb to the run with a stored key, or to all parked runs of the flow if key is empty. It returns how many runs it has
-// changed, and the first error. The verbs are "cancel", "resume", "drop" and "restart". After the first two, " --force" lets the running
-// code take a run over, and adds the runs that wait for another release to the parked ones.
+// changed, and the first error. The verbs are "cancel", "resume", "park", "drop" and "restart". After the first two, " --force" lets the
+// running code take a run over, and adds the runs that wait for another release to the parked ones.
 func (a Admin) Change(ctx context.Context, verb, flow, key string) (changed int, err error) {
 	return a.change(ctx, verb, flow, key, "")
 }
@@ -146,7 +146,7 @@ func (a Admin) change(ctx context.Context, verb, flow, key string, parked tenanc
 	s := upkeep.store
 	verb, isForced := strings.CutSuffix(verb, " --force")
 	c := command{store: s, isByOperator: true, namesRun: key != "", isForced: isForced}
-	edit := map[string]editFunc{"cancel": c.cancel, "resume": c.resume, "drop": c.drop, "restart": c.restart}[verb]
+	edit := map[string]editFunc{"cancel": c.cancel, "resume": c.resume, "park": c.park, "drop": c.drop, "restart": c.restart}[verb]
 	keys := []string{key}
 	if key == "" {
 		keys, err = stuckRuns(ctx, s, flow, isForced)

@@ -31,9 +31,12 @@ func (c command) cancel(_ context.Context, r *record) (bool, error) {
 		return false, status.New(status.Conflict, "run_undecided", "the run %q waits for an operator: try again later", r.plainKey())
 	case final != nil && final.Status == Failed && !isVouchedFor:
 		return false, status.New(status.Conflict, "too_late", "the run %q may have done the step %q, which cannot be undone", r.plainKey(), final.Name)
+	case final != nil && !c.isByOperator:
+		return false, status.New(status.Conflict, "run_undecided", "the run %q is in the step %q, which cannot be undone: try again later",
+			r.plainKey(), final.Name)
 	case final != nil && !isVouchedFor:
 		return false, status.New(status.Conflict, "run_undecided", "the run %q is in the step %q, which cannot be undone: "+
-			"try again later, or cancel it by its key once it is parked", r.plainKey(), final.Name)
+			`stop it with "holon flows park", make sure that the step has had no effect, and then cancel the run by its key`, r.plainKey(), final.Name)
 	}
 	r.fail(status.New(status.Canceled, "", "the run was canceled"))
 	if c.isByOperator {
@@ -41,6 +44,21 @@ func (c command) cancel(_ context.Context, r *record) (bool, error) {
 	}
 	r.MaySkipUndos = r.MaySkipUndos || c.isForced
 	c.reactivate(r)
+	return true, nil
+}
+
+// park keeps a run from any further attempt, so that an operator can find out what its steps have done.
+func (c command) park(_ context.Context, r *record) (bool, error) {
+	last := r.lastStep()
+	switch {
+	case r.status == Parked:
+		return false, nil
+	case !r.status.isOpen():
+		return false, r.errNotOpen()
+	case last != nil && last.Status == Running: // its result would be lost
+		return false, status.New(status.Conflict, "run_undecided", "the run %q is in an attempt of %q: try again in a moment", r.plainKey(), last)
+	}
+	r.park(c.store.p.Now(), "an operator has stopped it: resume, cancel or drop it")
 	return true, nil
 }
 

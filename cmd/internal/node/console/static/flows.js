@@ -119,7 +119,7 @@ function runRows(run, isOpen, toggle, refresh, tenant) {
     <td>${statusLabel(isFailing(step) && run.status !== 'undoing' ? 'failing' : run.status)}</td>
     <td data-name="since">${at(run.since)}</td>
     <td>${run.problem ? html`<p class="failing">${run.status === 'parked' ? 'Parked' : 'Waits'} because <bdi>${run.problem}</bdi></p>` : nothing}
-      ${isOpen && run.problem?.includes('--force') ? html`<p>To go on with the running code, which neither repeats nor undoes the steps
+      ${isOpen && /resume.*--force/.test(run.problem ?? '') ? html`<p>To go on with the running code, which neither repeats nor undoes the steps
         that it lacks: ${command(commandLine('resume --force', run))}</p>` : nothing}
       ${step ? html`<p class=${isFailing(step) ? 'failing' : ''}><bdi>${step.kind} ${step.name}${step.error ? `: ${step.error}` : ''}</bdi></p>` : nothing}
       ${run.error ? html`<p class="soft">Reason to undo: <bdi>${run.error}</bdi></p>` : nothing}</td>
@@ -144,6 +144,13 @@ function stepTable(run) {
       </tr>`)}</tbody></table>` : html`<p>The run has reached no step.</p>`}`
 }
 
+/** Reports whether a run can be canceled. In a final step, it must be parked first. @param {Run} run */
+function mayCancel({ status, error, steps }) {
+  const finalSteps = steps.filter(step => step.final)
+  const isPastFinalStep = finalSteps.some(step => step.status === 'done' || step.status === 'skipped')
+  return !error && !isPastFinalStep && (status === 'parked' || !finalSteps.length)
+}
+
 /** @param {Run} run @param {() => void} refresh */
 function actions(run, refresh) {
   const { flow, key, node, status, error, steps } = run
@@ -158,10 +165,13 @@ function actions(run, refresh) {
     return button('restart', 'Restart', 'The run starts again with its input and new idempotency keys. It repeats every effect that was not undone.', 'restarted')
   }
   const isParked = status === 'parked'
+  const awaitsRetry = steps.some(step => step.status === 'waiting' && step.attempts)
   return [
-    isParked || steps.some(step => step.status === 'waiting' && step.attempts)
+    isParked || awaitsRetry
       ? button('resume', 'Resume', `The run goes on with its ${error ? 'undos' : 'steps'} now, and gets all its retries again.`, 'resumed') : nothing,
-    error || steps.some(step => step.final && step.status === 'done') ? nothing : button('cancel', 'Cancel run',
+    awaitsRetry && !isParked
+      ? button('park', 'Park', 'The run makes no further attempt until you resume, cancel or drop it.', 'parked') : nothing,
+    !mayCancel(run) ? nothing : button('cancel', 'Cancel run',
       'The run takes no further step, and its undos run in reverse order. A step that has no undo keeps any effect that it had.', 'canceled'),
     isParked ? button('drop', 'Drop', 'The run ends for good, with no further step or undo. You must repair its effects yourself.', 'dropped') : nothing,
   ]
