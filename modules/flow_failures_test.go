@@ -44,6 +44,8 @@ func execStep(r *steps.Run, name string, step steps.Func, options ...steps.Optio
 	return steps.Exec(r, name, withArgs[string](step), name, options...)
 }
 
+func undoWith(undo steps.Func) steps.Option { return steps.Undo(withArgs[string](undo)) }
+
 func failWith(err error) steps.Func { return func(context.Context, contract.Once) error { return err } }
 
 // another returns a further run in the same test.
@@ -83,9 +85,9 @@ var failureCases = map[string]func(t *testing.T, x *trip){
 	"a step with nothing to undo returns its last error, anywhere": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
 			_ = x.do(r, "a")
-			err := r.Do("mail", x.step("mail", errNoResponse, errNoResponse, sql.ErrNoRows), steps.NothingToUndo)
-			_ = r.Do("charge", x.step("charge"), nil)
-			return r.Do("log", x.step(err.Error()), steps.NothingToUndo)
+			err := execStep(r, "mail", x.step("mail", errNoResponse, errNoResponse, sql.ErrNoRows))
+			_ = execStep(r, "charge", x.step("charge"), steps.Final())
+			return execStep(r, "log", x.step(err.Error()))
 		})
 		x.after(2*time.Minute, steps.Done, "a mail mail mail charge sql: no rows in result set")
 	},
@@ -150,7 +152,7 @@ var failureCases = map[string]func(t *testing.T, x *trip){
 	"a bug parks the run, and undoes nothing": func(t *testing.T, x *trip) {
 		panics := func(context.Context, contract.Once) error { panic("oops") }
 		for problem, step := range map[string]func(*steps.Run) error{
-			"has a bug: panic: oops": func(r *steps.Run) error { return r.Do("b", panics, x.step("-b")) },
+			"has a bug: panic: oops": func(r *steps.Run) error { return execStep(r, "b", panics, undoWith(x.step("-b"))) },
 			"panic: oops": func(r *steps.Run) error {
 				return execStep(r, "b", panics, steps.Retry(2*time.Hour)) // the deadline comes first
 			},
@@ -244,7 +246,7 @@ var failureCases = map[string]func(t *testing.T, x *trip){
 		}
 	},
 	"a run in an outage is in the backlog, holds up no other, and is canceled at once": func(t *testing.T, x *trip) {
-		x.start(func(r *steps.Run) error { return r.Do("a", failWith(errDown), x.step("-a")) })
+		x.start(func(r *steps.Run) error { return execStep(r, "a", failWith(errDown), undoWith(x.step("-a"))) })
 		x.after(30*time.Minute, steps.Waiting, "")
 		x.node.AwaitEvents(t)
 		open := 0
@@ -259,7 +261,7 @@ var failureCases = map[string]func(t *testing.T, x *trip){
 		x.after(0, steps.Undone, "-a")
 	},
 	"a run in an outage is tried before its deadline, and undone then": func(t *testing.T, x *trip) {
-		x.start(func(r *steps.Run) error { return r.Do("a", failWith(errDown), x.step("-a")) })
+		x.start(func(r *steps.Run) error { return execStep(r, "a", failWith(errDown), undoWith(x.step("-a"))) })
 		x.after(0, steps.Waiting, "")
 		timer := must(x.node.Events().Timers(t.Context(), "", x.key, 1))[0]
 		require.LessOrEqual(t, time.Until(timer.Due), 30*time.Minute)

@@ -23,7 +23,7 @@ import (
 // takeManySteps makes a run too long for one row.
 func takeManySteps(r *steps.Run) error {
 	for i := range 20 {
-		if err := execStep(r, fmt.Sprint("filler ", i), steps.NothingToUndo); err != nil {
+		if err := execStep(r, fmt.Sprint("filler ", i), failWith(nil)); err != nil {
 			return err
 		}
 	}
@@ -93,15 +93,16 @@ var replayCases = map[string]func(t *testing.T, x *trip){
 		require.NoError(t, x.operate("resume"))
 		x.after(0, steps.Done, "pay={5} a a")
 	},
-	"a step can get arguments while its runs are open": func(t *testing.T, x *trip) {
-		undo := x.step("-a", errNoResponse)
-		x.start(func(r *steps.Run) error {
-			return cmp.Or(r.Do("a", x.step("a"), undo), r.Do("b", x.step("b", errFullyBooked), steps.NothingToUndo))
-		})
+	"a stored undo that did nothing is passed over": func(t *testing.T, x *trip) {
+		undo := undoWith(x.step("-a", errNoResponse))
+		body := func(ofB steps.Option) func(*steps.Run) error {
+			return func(r *steps.Run) error {
+				return cmp.Or(execStep(r, "a", x.step("a"), undo), execStep(r, "b", x.step("b", errFullyBooked), ofB))
+			}
+		}
+		x.start(body(undoWith(failWith(nil))))
 		x.after(0, steps.Undoing, "a b -a")
-		x.deploy(func(r *steps.Run) error {
-			return cmp.Or(execStep(r, "a", x.step("a"), steps.Undo(withArgs[string](undo))), execStep(r, "b", x.step("b")))
-		})
+		x.deploy(body(steps.Option{}))
 		x.after(time.Minute, steps.Undone, "a b -a -a")
 	},
 	"the run's clock moves with its waits": func(t *testing.T, x *trip) {
@@ -135,7 +136,7 @@ var replayCases = map[string]func(t *testing.T, x *trip){
 		}
 		x.node.Advance(t, 0)
 		x.start(func(r *steps.Run) error {
-			_ = r.Do("ship", steps.NothingToUndo, nil)
+			_ = execStep(r, "ship", failWith(nil), steps.Final())
 			for i := 0; ; i++ {
 				if i == 20 {
 					r.Sleep(time.Minute)

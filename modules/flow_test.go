@@ -101,7 +101,7 @@ func (x *trip) step(name string, errs ...error) steps.Func {
 
 // do takes a step whose undo is logged with a minus.
 func (x *trip) do(r *steps.Run, name string, errs ...error) error {
-	return r.Do(name, x.step(name, errs...), x.step("-"+name))
+	return execStep(r, name, x.step(name, errs...), undoWith(x.step("-"+name)))
 }
 
 func (x *trip) deploy(body func(*steps.Run) error) { x.bodies.Store(x.key, body) }
@@ -153,14 +153,14 @@ func requireReason(t *testing.T, reason string, err error) {
 }
 
 func resultOf[T any](r *steps.Run, value T) (T, error) {
-	return steps.Do(r, "quote", func(context.Context, contract.Once) (T, error) { return value, nil }, steps.NothingToUndo)
+	return steps.Call(r, "quote", func(context.Context, contract.Once, struct{}) (T, error) { return value, nil }, struct{}{})
 }
 
 var flowCases = map[string]func(t *testing.T, x *trip){
 	"results and refusals are recorded, and outlast a restart": func(t *testing.T, x *trip) {
 		var calls atomic.Int64
 		x.start(func(r *steps.Run) error {
-			price, _ := steps.Do(r, "quote", func(context.Context, contract.Once) (int64, error) { return calls.Add(1), nil }, steps.NothingToUndo)
+			price, _ := steps.Call(r, "quote", func(context.Context, contract.Once, struct{}) (int64, error) { return calls.Add(1), nil }, struct{}{})
 			refusal := x.do(r, "a", fmt.Errorf("book: %w", errFullyBooked))
 			r.Sleep(10 * time.Minute)
 			return x.do(r, fmt.Sprint(price, ",", errors.Is(refusal, errFullyBooked), ",", status.From(refusal).Details["hotel"]))
@@ -195,7 +195,7 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		require.EqualValues(t, 1, starts.Load())
 		x.after(23*time.Hour, steps.Done, "a")
 		x.node.Advance(t, time.Hour)
-		x.start(func(r *steps.Run) error { return r.Do("a", x.step("again"), nil) })
+		x.start(func(r *steps.Run) error { return execStep(r, "a", x.step("again"), steps.Final()) })
 		x.after(0, steps.Done, "a again")
 		x.key = ""
 		_, err = x.tryStart(t.Context())
@@ -207,7 +207,7 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 	"a failure undoes in reverse": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
 			r.Undo("start", x.step("-start"))
-			return cmp.Or(x.do(r, "a"), x.do(r, "b"), r.Do("c", x.step("c", errFullyBooked), nil))
+			return cmp.Or(x.do(r, "a"), x.do(r, "b"), execStep(r, "c", x.step("c", errFullyBooked), steps.Final()))
 		})
 		require.Equal(t, "fully_booked", x.after(0, steps.Undone, "a b c -b -a -start").Reason)
 	},
@@ -239,18 +239,19 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		var left atomic.Int64
 		x.start(func(r *steps.Run) error {
 			r.Sleep(time.Hour - 15*time.Second)
-			return r.Do("a", func(ctx context.Context, _ contract.Once) error {
+			return execStep(r, "a", func(ctx context.Context, _ contract.Once) error {
 				deadline, _ := ctx.Deadline()
 				left.Store(int64(time.Until(deadline)))
 				return nil
-			}, steps.NothingToUndo)
+			})
 		})
 		x.after(time.Hour, steps.Done, "")
 		require.LessOrEqual(t, time.Duration(left.Load()), 15*time.Second)
 	},
 	"a step without an undo outlasts the deadline and a cancellation": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
-			return cmp.Or(x.do(r, "a"), r.Do("ship", x.step("ship", events.RetryAfter(nil, 2*time.Hour)), nil), r.Do("mail", x.step("mail", errFullyBooked), nil))
+			return cmp.Or(x.do(r, "a"), execStep(r, "ship", x.step("ship", events.RetryAfter(nil, 2*time.Hour)), steps.Final()),
+				execStep(r, "mail", x.step("mail", errFullyBooked), steps.Final()))
 		})
 		x.after(90*time.Minute, steps.Waiting, "a ship")
 		requireReason(t, "run_undecided", x.cancel())
@@ -261,7 +262,7 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 	},
 	"only an operator gives up a step without an undo": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
-			return cmp.Or(x.do(r, "a"), r.Do("ship", x.step("ship", status.New(status.Conflict, "reply_incompatible", "done")), nil))
+			return cmp.Or(x.do(r, "a"), execStep(r, "ship", x.step("ship", status.New(status.Conflict, "reply_incompatible", "done")), steps.Final()))
 		})
 		x.after(0, steps.Parked, "a ship")
 		requireReason(t, "run_undecided", x.cancel())
@@ -269,6 +270,26 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		requireReason(t, "run_undecided", err)
 		require.NoError(t, x.operate("cancel"))
 		x.after(0, steps.Undone, "a ship -a")
+	},
+	"an operator parks a run whose final step meets an outage, and can then cancel it": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			return cmp.Or(x.do(r, "a"), execStep(r, "ship", failWith(errDown), steps.Final()))
+		})
+		x.after(2*time.Hour, steps.Waiting, "a")
+		require.ErrorContains(t, x.operate("cancel"), "holon flows park")
+		require.Eventually(t, func() bool { return x.operate("park") == nil }, time.Minute, time.Millisecond) // between two attempts
+		require.Contains(t, x.after(time.Hour, steps.Parked, "a").Problem, "an operator")
+		require.NoError(t, x.operate("cancel"))
+		x.after(0, steps.Undone, "a -a")
+		requireReason(t, "too_late", x.operate("park"))
+	},
+	"a run is not parked during an attempt": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			return execStep(r, "a", func(ctx context.Context, once contract.Once) error {
+				return x.step(status.From(x.operate("park")).Name())(ctx, once)
+			})
+		})
+		x.after(0, steps.Done, "run_undecided")
 	},
 	"a value that does not fit a database is retried": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
@@ -301,7 +322,8 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 	},
 	"a failed undo parks": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
-			return cmp.Or(x.do(r, "a"), r.Do("b", x.step("b"), x.step("-b", errFullyBooked, events.Permanent(errNoResponse))), x.do(r, "c", errFullyBooked))
+			return cmp.Or(x.do(r, "a"), execStep(r, "b", x.step("b"), undoWith(x.step("-b", errFullyBooked, events.Permanent(errNoResponse)))),
+				x.do(r, "c", errFullyBooked))
 		})
 		x.after(0, steps.Undoing, "a b c -c -b")
 		s := x.after(30*24*time.Hour, steps.Parked, "a b c -c -b -b")
@@ -320,7 +342,7 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 	},
 	"a run is listed once while its status changes": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
-			return r.Do("a", func(context.Context, contract.Once) error { return events.Permanent(errNoResponse) }, nil)
+			return execStep(r, "a", func(context.Context, contract.Once) error { return events.Permanent(errNoResponse) }, steps.Final())
 		})
 		for range 20 {
 			x.after(0, steps.Parked, "")
@@ -338,7 +360,7 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 	},
 	"a cancellation during the last step holds": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
-			return r.Do("a", func(ctx context.Context, once contract.Once) error { return cmp.Or(x.step("a")(ctx, once), x.cancel()) }, x.step("-a"))
+			return execStep(r, "a", func(ctx context.Context, once contract.Once) error { return cmp.Or(x.step("a")(ctx, once), x.cancel()) }, undoWith(x.step("-a")))
 		})
 		s := x.after(0, steps.Undone, "a -a")
 		require.Equal(t, []any{"canceled", steps.Done}, []any{s.Reason, s.Steps[0].Status})
@@ -349,11 +371,9 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		x.node.Advance(t, 0)
 		requireReason(t, "run_not_found", x.cancel())
 		x.start(func(r *steps.Run) error {
-			err := r.Do("a", func(ctx context.Context, once contract.Once) error {
-				return cmp.Or(x.step("a")(ctx, once), storage.Transact(ctx, x.db, func(ctx context.Context) error {
-					return (*flow.Store)(x.store).Signal(ctx, bookTrip.Name, x.key, tripAnswered.Name, tripEvent{Text: "during"})
-				}))
-			}, steps.NothingToUndo)
+			err := execStep(r, "a", func(ctx context.Context, once contract.Once) error {
+				return cmp.Or(x.step("a")(ctx, once), x.signal(ctx, "during"))
+			})
 			for err == nil {
 				var e tripEvent
 				if e, err = steps.Await(r, tripAnswered, 10*time.Minute); err == nil {
@@ -378,15 +398,13 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		x.answer("delayed")
 		x.after(0, steps.Done, "delayed")
 	},
-	"only results pass from a step, with or without a crash": func(t *testing.T, x *trip) {
+	"a step that has recorded no result cannot get one": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
-			variable := "unset"
-			_ = r.Do("quote", func(context.Context, contract.Once) error { variable = "set"; return nil }, steps.NothingToUndo)
-			return r.Do("a", x.step(variable, errNoResponse), steps.NothingToUndo)
+			return cmp.Or(steps.Exec(r, "quote", withArgs[struct{}](failWith(nil)), struct{}{}), x.do(r, "a", errNoResponse))
 		})
-		x.after(0, steps.Waiting, "unset")
+		x.after(0, steps.Waiting, "a")
 		x.deploy(func(r *steps.Run) error { _, err := resultOf(r, tripEvent{}); return err })
-		require.Contains(t, x.after(time.Minute, steps.Parked, "unset").Problem, "has recorded no result")
+		require.Contains(t, x.after(time.Minute, steps.Parked, "a").Problem, "has recorded no result")
 		require.NoError(t, x.operate("drop"))
 	},
 	"a waiting run is canceled, and leaves no timer": func(t *testing.T, x *trip) {
@@ -406,10 +424,10 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		tenant := contract.ContextValue[string]{Name: "tenant"}
 		x.deploy(func(r *steps.Run) error {
 			_, _ = steps.Await(r, tripAnswered, 0)
-			return r.Do("a", func(ctx context.Context, once contract.Once) error {
+			return execStep(r, "a", func(ctx context.Context, once contract.Once) error {
 				name, err := tenant.Of(ctx)
 				return cmp.Or(err, x.step(name)(ctx, once))
-			}, nil)
+			}, steps.Final())
 		})
 		own, _ := tenant.With(t.Context(), "north")
 		other, _ := tenant.With(t.Context(), "south")
@@ -442,9 +460,12 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		for problem, body := range map[string]func(*steps.Run) error{
 			`"do quote" where the code now has "do new"`: func(r *steps.Run) error { return cmp.Or(x.do(r, "new"), first(r)) },
 			`"do a" where the code now has "do b"`:       func(r *steps.Run) error { _, _ = resultOf(r, quote{}); return x.do(r, "b") },
-			`"do a" began with an undo`:                  func(r *steps.Run) error { _, _ = resultOf(r, quote{}); return r.Do("a", x.step("a"), nil) },
-			`"do a" where the code now ends`:             func(r *steps.Run) error { _, err := resultOf(r, quote{}); return err },
-			`the result of "do quote" no longer fits`:    func(r *steps.Run) error { _, _ = resultOf(r, renamedQuote{}); return x.do(r, "a") },
+			`"do a" began with an undo`: func(r *steps.Run) error {
+				_, _ = resultOf(r, quote{})
+				return execStep(r, "a", x.step("a"), steps.Final())
+			},
+			`"do a" where the code now ends`:          func(r *steps.Run) error { _, err := resultOf(r, quote{}); return err },
+			`the result of "do quote" no longer fits`: func(r *steps.Run) error { _, _ = resultOf(r, renamedQuote{}); return x.do(r, "a") },
 		} {
 			x.deploy(body)
 			require.NoError(t, x.operate("resume"))
@@ -490,12 +511,12 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 			price, _ := resultOf(r, 0)
 			refusal := x.do(r, "a")
 			r.Sleep(time.Hour)
-			once, _ := steps.Do(r, "ship", func(ctx context.Context, once contract.Once) (string, error) {
+			once, _ := steps.Call(r, "ship", func(ctx context.Context, once contract.Once, _ struct{}) (string, error) {
 				tenant, err := contract.ContextValue[string]{Name: "tenant"}.Of(ctx)
 				return tenant + " " + once.Key, err
-			}, nil)
+			}, struct{}{}, steps.Final())
 			e, _ := steps.Await(r, tripAnswered, 0)
-			return r.Do("log", x.step(fmt.Sprintf("%d %v %s %s", price, errors.Is(refusal, errFullyBooked), once, e.Text)), nil)
+			return execStep(r, "log", x.step(fmt.Sprintf("%d %v %s %s", price, errors.Is(refusal, errFullyBooked), once, e.Text)), steps.Final())
 		})
 		require.NoError(t, x.operate("resume"))
 		require.Equal(t, 4, x.after(0, steps.Done, "5 true north seed/bd9bf95ab420eefacd71fe5f7e4db717 early").Steps[3].Attempts)
@@ -505,19 +526,21 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 			Secret string `json:"-"`
 		}
 		const none = ""
-		nothing := steps.NothingToUndo
+		nothing := failWith(nil)
 		for problem, body := range map[string]func(*steps.Run) error{
-			"two steps have the name": func(r *steps.Run) error { return cmp.Or(r.Do("a", nothing, nil), r.Do("a", x.step("a"), nil)) },
-			"cannot be undone":        func(r *steps.Run) error { return cmp.Or(r.Do("a", nothing, nil), x.do(r, "b")) },
-			"panic: oops":             func(*steps.Run) error { panic("oops") },
-			"Secret":                  func(r *steps.Run) error { _, err := resultOf(r, hidden{}); return err },
-			"modules.Signal":          func(r *steps.Run) error { _, err := steps.Await(r, flow.Topic("a.b"), 0); return err },
+			"two steps have the name": func(r *steps.Run) error {
+				return cmp.Or(execStep(r, "a", nothing, steps.Final()), execStep(r, "a", x.step("a"), steps.Final()))
+			},
+			"cannot be undone": func(r *steps.Run) error { return cmp.Or(execStep(r, "a", nothing, steps.Final()), x.do(r, "b")) },
+			"panic: oops":      func(*steps.Run) error { panic("oops") },
+			"Secret":           func(r *steps.Run) error { _, err := resultOf(r, hidden{}); return err },
+			"modules.Signal":   func(r *steps.Run) error { _, err := steps.Await(r, flow.Topic("a.b"), 0); return err },
 			"is deferred": func(r *steps.Run) error {
 				defer func() { _ = x.do(r, "b") }()
-				return r.Do("a", nothing, nothing)
+				return execStep(r, "a", nothing, undoWith(nothing))
 			},
 			"a step begins during another": func(r *steps.Run) error {
-				return r.Do("a", func(context.Context, contract.Once) error { return x.do(r, "b") }, nothing)
+				return execStep(r, "a", func(context.Context, contract.Once) error { return x.do(r, "b") }, undoWith(nothing))
 			},
 		} {
 			x.key = problem
@@ -561,23 +584,24 @@ func TestFlow(t *testing.T) {
 	}
 }
 
-// A step that hangs is ended by its time limit. The steps after it get a new job, and so all of theirs.
+// A step that hangs is ended by its time limit. The step after it gets all of its own.
 func TestFlowGivesEachAttemptItsTimeLimit(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	m := new(tripModule)
 	m.node = modulestest.Start(t, modulestest.InProcess, m.declare(), modulestest.Delivery(func(s *model.Settings) { s.Timeout = 2 * time.Second }))
 	x := m.newTrip(t)
+	hang := func(ctx context.Context, _ contract.Once) error {
+		<-ctx.Done()
+		return nil
+	}
 	x.start(func(r *steps.Run) error {
-		first, _ := steps.Do(r, "a", func(ctx context.Context, _ contract.Once) (string, error) {
-			<-ctx.Done()
-			return callctx.CauseOf(ctx), nil
-		}, nil)
-		return r.Do("b", func(ctx context.Context, once contract.Once) error {
-			return x.step(fmt.Sprint("new job: ", callctx.CauseOf(ctx) != first))(ctx, once)
-		}, nil)
+		err := cmp.Or(execStep(r, "a", hang), execStep(r, "b", hang)) // together, they outlast the limit of a job
+		return cmp.Or(err, execStep(r, "c", func(ctx context.Context, once contract.Once) error {
+			return cmp.Or(ctx.Err(), x.step("c")(ctx, once))
+		}, steps.Retry()))
 	})
-	x.after(0, steps.Done, "new job: true")
+	x.after(0, steps.Done, "c")
 }
 
 func TestFlowParksWithItsJob(t *testing.T) {
@@ -633,7 +657,7 @@ func TestFlowsAndSchedulesAddTheirOwnDatabase(t *testing.T) {
 		}))
 	booking := modules.New(contract.Contract{Module: "booking"}, modules.Flow(steps.Flow[string]{Name: "booking.idle", Key: asked.Key}, func(*steps.Run, string) error { return nil }))
 	trip = trip.With(modules.Flow(bookTrip, func(r *steps.Run, _ string) error {
-		return r.Do("book", func(context.Context, contract.Once) error { ran <- "step"; return nil }, nil)
+		return execStep(r, "book", func(context.Context, contract.Once) error { ran <- "step"; return nil }, steps.Final())
 	}))
 	clock := modules.New(contract.Contract{Module: "clock"}, modules.Schedules(func() []schedule.Schedule {
 		return []schedule.Schedule{{Name: "clock.tick", Cron: "@hourly", Run: func(context.Context) error { ran <- "schedule"; return nil }}}

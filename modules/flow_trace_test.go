@@ -43,7 +43,7 @@ func TestFlowAddsItsStepsToTheTrace(t *testing.T) {
 			return err
 		}
 		_, _ = steps.Await(r, tripAnswered, time.Minute) // it times out
-		return r.Do("flight", func(context.Context, contract.Once) error { return errFullyBooked }, x.step("-flight"))
+		return execStep(r, "flight", func(context.Context, contract.Once) error { return errFullyBooked }, undoWith(x.step("-flight")))
 	})
 	x.after(10*time.Minute, steps.Waiting, "hotel hotel hotel")
 	x.answer("yes")

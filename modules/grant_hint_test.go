@@ -66,7 +66,7 @@ func callInBackground(t *testing.T, mode modulestest.Mode, vault modules.Module)
 		modules.On(wasAsked, func(ctx context.Context, _ string, open vaultClient) error { return call(ctx, "handler", open) }),
 		modules.Watch(wasAsked, func(ctx context.Context, _ string, open vaultClient) { _ = call(ctx, "watcher", open) }),
 		modules.Flow(answerFlow, func(r *steps.Run, _ string, open vaultClient) error {
-			return r.Do("open", func(ctx context.Context, _ contract.Once) error { return call(ctx, "step", open) }, nil)
+			return execStep(r, "open", func(ctx context.Context, _ contract.Once) error { return call(ctx, "step", open) }, steps.Final())
 		}),
 		modules.Schedules(func(open vaultClient) []schedule.Schedule {
 			return []schedule.Schedule{{Name: "desk.check", Cron: "@hourly", Run: func(ctx context.Context) error { return call(ctx, "schedule", open) }}}

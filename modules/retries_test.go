@@ -146,14 +146,14 @@ func deployBilling[Bill any](b *billing, names billingNames) {
 	}
 	isFirstRelease := b.node == nil
 	pay := func(r *steps.Run, _ string, charge client) error {
-		return r.Do("charge", func(ctx context.Context, once contract.Once) error {
+		return steps.Exec(r, "charge", func(ctx context.Context, once contract.Once, _ struct{}) error {
 			_, err := charge(ctx, newBill(once, `{}`))
 			b.stepResults <- err
 			if isFirstRelease {
 				return errNoResponse
 			}
 			return err
-		}, nil)
+		}, struct{}{}, steps.Final())
 	}
 	b.start(names, methods,
 		[]any{modules.Routes(routes), modules.Serve(newClient, handlers)},

@@ -85,7 +85,7 @@ func TestServerShortageUsesNoAttempt(t *testing.T) {
 	began := contract.Topic[string]{Name: "export.began", Schema: 1, Key: key}
 	flow := steps.Flow[string]{Name: "export.run", Key: key, Retry: []time.Duration{time.Second}}
 	run := func(r *steps.Run, way string) error {
-		return r.Do("read", func(ctx context.Context, _ contract.Once) error { return failOnceAs("step")(ctx, way) }, nil)
+		return execStep(r, "read", func(ctx context.Context, _ contract.Once) error { return failOnceAs("step")(ctx, way) }, steps.Final())
 	}
 	n := modulestest.Start(t, modulestest.InProcess.OnPostgres(), []modules.Module{
 		modules.New(contract.Contract{Module: "export", Major: 1, Topics: []contract.AnyTopic{began}},

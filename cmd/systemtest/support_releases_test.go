@@ -79,11 +79,25 @@ func buildTestProgram(t *testing.T, release, name, call string) string {
 	dir := filepath.Join(buildDir, releaseCommits[release], "cmd", name)
 	require.NoError(t, os.RemoveAll(dir))
 	require.NoError(t, os.CopyFS(filepath.Join(dir, "program"), os.DirFS(filepath.Join("testdata", name))))
+	useEarlierFiles(t, filepath.Join(dir, "program"), release)
 	main := fmt.Sprintf(`package main; import ("os"; program "holon/cmd/%s/program"); func main() { os.Exit(program.`+call+`) }`, name, release)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(main), 0o600))
 	file, err := goBuild(dir, name+"-"+release, "-ldflags", "-s -w")
 	require.NoError(t, err)
 	return file
+}
+
+// useEarlierFiles lets a file such as step.go.0.6 replace step.go, for the releases up to 0.6.
+func useEarlierFiles(t *testing.T, dir, release string) {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, "*.go.*"))
+	require.NoError(t, err)
+	for _, file := range files {
+		name, lastRelease, _ := strings.Cut(filepath.Base(file), ".go.")
+		if release <= lastRelease {
+			require.NoError(t, os.Rename(file, filepath.Join(dir, name+".go")))
+		}
+	}
 }
 
 const mainWithReminder = `package main

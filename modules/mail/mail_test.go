@@ -66,14 +66,12 @@ func (p *party) mailInvitation(ctx context.Context, g guest) error {
 
 // remindGuest tells the host, in a Final step, if the guest cannot be reached.
 func (p *party) remindGuest(r *steps.Run, g guest) error {
-	mailTo := func(address string) steps.Func {
-		return func(ctx context.Context, once contract.Once) error {
-			return p.sender.Send(ctx, mail.Message{To: []string{address}, Subject: "Reminder", ID: once.Key})
-		}
+	mailTo := func(ctx context.Context, once contract.Once, address string) error {
+		return p.sender.Send(ctx, mail.Message{To: []string{address}, Subject: "Reminder", ID: once.Key})
 	}
-	err := r.Do("guest", mailTo(g.Email), steps.NothingToUndo)
+	err := steps.Exec(r, "guest", mailTo, g.Email)
 	if errors.Is(err, mail.ErrUndeliverable) {
-		return r.Do("host", mailTo(cmp.Or(g.Host, "host@example.com")), nil)
+		return steps.Exec(r, "host", mailTo, cmp.Or(g.Host, "host@example.com"), steps.Final())
 	}
 	return err
 }

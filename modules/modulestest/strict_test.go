@@ -92,8 +92,8 @@ func TestVariableThatAStepSetsFailsTheTest(t *testing.T) {
 	requireFails(t, "a variable that a step has set", func() {
 		runFlow(t, func(r *steps.Run, _ string) error {
 			name := "unset"
-			_ = r.Do("a", func(context.Context, contract.Once) error { name = "set"; return nil }, nil)
-			_ = r.Do(name, steps.NothingToUndo, nil)
+			_ = steps.Exec(r, "a", func(context.Context, contract.Once, struct{}) error { name = "set"; return nil }, struct{}{}, steps.Final())
+			_ = steps.Exec(r, name, func(context.Context, contract.Once, struct{}) error { return nil }, struct{}{}, steps.Final())
 			return nil
 		})
 	})

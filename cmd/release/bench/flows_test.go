@@ -26,7 +26,7 @@ import (
 )
 
 // BenchmarkFlows compares modules.Flow with DBOS, each in this process and on a new database of one server. A flow has three steps that
-// only return a number. On holon each step also has an undo, which never runs.
+// only return a number. On holon each step also records its argument.
 //
 // After a warm-up, 64 goroutines start 2,000 runs, each in its own transaction. The time runs from the first start until the database
 // records all runs as done. Both systems work on 64 runs at once. DBOS runs them directly, without a queue, and has its default of 20
@@ -119,8 +119,8 @@ func startHolonFlows(t testing.TB, d *database, calls stepCounts) flowEngine {
 	flow := steps.Flow[flowInput]{Name: "work.buy", Key: flowInput.key}
 	n := startFlowNode(t, t.TempDir(), d.address, modules.Flow(flow, func(r *steps.Run, in flowInput) error {
 		for i, name := range stepNames {
-			step := func(context.Context, contract.Once) (int32, error) { return calls[in.ID][i].Add(1), nil }
-			if _, err := steps.Do(r, name, step, steps.NothingToUndo); err != nil {
+			step := func(_ context.Context, _ contract.Once, id int) (int32, error) { return calls[id][i].Add(1), nil }
+			if _, err := steps.Call(r, name, step, in.ID); err != nil {
 				return err
 			}
 		}

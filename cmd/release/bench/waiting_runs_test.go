@@ -35,7 +35,7 @@ func proveWaitingRuns(t *testing.T, address string, warmUp int) {
 	paid := contract.Topic[flowInput]{Name: "work.paid", Schema: 1, Key: flowInput.key}
 	flow := steps.Flow[flowInput]{Name: "work.buy", Key: flowInput.key, Deadline: 24 * time.Hour}
 	part := modules.Flow(flow, func(r *steps.Run, _ flowInput) error {
-		_, err := steps.Do(r, "reserve", func(context.Context, contract.Once) (int64, error) { return calls.Add(1), nil }, steps.NothingToUndo)
+		_, err := steps.Call(r, "reserve", func(context.Context, contract.Once, struct{}) (int64, error) { return calls.Add(1), nil }, struct{}{})
 		if err == nil {
 			_, err = steps.Await(r, paid, 0)
 		}

@@ -226,16 +226,16 @@ func TestWorkOf06ForAllTenantsFinishes(t *testing.T) {
 			return errors.Join(c.addState(ctx, v, "reminded"), errorOf(followUp.Start(ctx, c.runs, v)))
 		}
 		run := func(r *steps.Run, v visit) error {
-			err := r.Do("call", func(ctx context.Context, _ contract.Once) error {
+			err := steps.Exec(r, "call", func(ctx context.Context, _ contract.Once, v visit) error {
 				return errors.Join(c.addState(ctx, v, "called"), errorOf(c.reply(ctx, "of the step")))
-			}, nil)
+			}, v, steps.Final())
 			if err != nil {
 				return err
 			}
 			if _, err := steps.Await(r, visitEnded, 24*time.Hour); err != nil {
 				return err
 			}
-			return r.Do("close", func(ctx context.Context, _ contract.Once) error { return c.close(ctx, v) }, nil)
+			return steps.Exec(r, "close", func(ctx context.Context, _ contract.Once, v visit) error { return c.close(ctx, v) }, v, steps.Final())
 		}
 		m := c.withFlow(c.module(modules.On(visitDue, remind)), run, modules.Signal(visitEnded, visitNumber))
 		n := modulestest.Start(t, mode, []modules.Module{m})

@@ -170,7 +170,7 @@ func TestSharedModuleStoresNoAll(t *testing.T) {
 		return nil
 	}
 	run := func(run *steps.Run, v visit) error {
-		return run.Do("report", func(ctx context.Context, _ contract.Once) error { return report(ctx, v) }, nil)
+		return steps.Exec(run, "report", func(ctx context.Context, _ contract.Once, v visit) error { return report(ctx, v) }, v, steps.Final())
 	}
 	var runs *steps.Store
 	shared := r.module().With(modules.Flow(clean, run), fx.Populate(&runs), modules.Job(roomClosed, report), modules.Job(houseClosed, report))

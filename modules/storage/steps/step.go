@@ -22,13 +22,16 @@ import (
 // error is a recorded copy, so examine it with errors.Is and errors.As.
 func Call[A, R any](r *Run, name string, step func(context.Context, contract.Once, A) (R, error), args A, options ...Option) (R, error) {
 	bound := func(ctx context.Context, once contract.Once) (R, error) { return step(ctx, once, args) }
-	return flow.Do((*flow.Execution)(r), name, bound, applyOptions(step, &args, options))
+	return flow.Call((*flow.Execution)(r), name, bound, applyOptions(step, &args, options))
 }
 
 // Exec is like [Call], for a step without a result.
 func Exec[A any](r *Run, name string, step func(context.Context, contract.Once, A) error, args A, options ...Option) error {
-	bound := func(ctx context.Context, once contract.Once) error { return step(ctx, once, args) }
-	return (*flow.Execution)(r).Do(name, bound, applyOptions(step, &args, options))
+	bound := func(ctx context.Context, once contract.Once) (struct{}, error) {
+		return struct{}{}, step(ctx, once, args)
+	}
+	_, err := flow.Call((*flow.Execution)(r), name, bound, applyOptions(step, &args, options))
+	return err
 }
 
 func applyOptions(step, args any, options []Option) flow.StepOptions {
@@ -89,18 +92,5 @@ func Timeout(limit time.Duration) Option {
 	}}
 }
 
-// Func is the function of an undo or of a step that takes no arguments. [Call] has the rules.
+// Func is the function of [Run.Undo].
 type Func = func(ctx context.Context, once contract.Once) error
-
-// NothingToUndo is the undo for [Do] of a step that may stay done, such as a query. Such a step returns the error of its last attempt.
-func NothingToUndo(context.Context, contract.Once) error { return nil }
-
-// Do is like [Run.Do], for a step with a result.
-func Do[T any](r *Run, name string, step func(context.Context, contract.Once) (T, error), undo Func) (T, error) {
-	return flow.Do((*flow.Execution)(r), name, step, optionsOfDo(step, undo))
-}
-
-func optionsOfDo(step any, undo Func) flow.StepOptions {
-	isUndoEmpty := reflect.ValueOf(undo).Pointer() == reflect.ValueOf(NothingToUndo).Pointer()
-	return flow.StepOptions{Source: step, Undo: undo, UndoSource: undo, IsUndoEmpty: isUndoEmpty, IsFinal: undo == nil}
-}

@@ -2,9 +2,9 @@
 // docs/flows.md is the guide.
 //
 // A [Flow] is one Go function, which modules.Flow adds to a module. holon records the result of each step in the module's database. It calls
-// the function again from the top after each wait or crash, and also between steps. Each finished step then returns its recorded result. So
-// the function must do the same for the same results: it may read a database or another module only inside a step, and the clock only with
-// [Run.Now].
+// the function again from the top after each wait or crash, and in a test also before each step. Each finished step then returns its
+// recorded result. So the function must do the same for the same results: it may read a database or another module only inside a step, and
+// the clock only with [Run.Now].
 //
 // [Call] and [Exec] take steps. [Run.Sleep], [Await] and [AwaitFirst] wait.
 package steps
@@ -40,15 +40,18 @@ type Flow[In any] struct {
 // Store holds a module's runs. Any constructor of a module with a flow can take a *Store.
 type Store flow.Store
 
-// Start begins a run if, and only if, the transaction of ctx commits. It fails outside a transaction. If the input's key has a run already,
-// Start changes nothing and returns false. The steps get the context values of ctx, but not its user. The run has the Deadline of f, so a
-// copy of the declared flow can give it another. Its other limits are always the declared ones.
+// Start begins a run if, and only if, the transaction of ctx commits. It fails outside a transaction. The steps get the context values of
+// ctx, but not its user. The run has the Deadline of f, so a copy of the declared flow can give it another. Its other limits are always the
+// declared ones.
+//
+// If the key has a run with an equal input, Start changes nothing and returns false. If that run has another input, Start fails with
+// status.Conflict and the reason "run_key_reused". So create a new ID or read the time in a step, and not for the input.
 func (f Flow[In]) Start(ctx context.Context, s *Store, input In) (started bool, err error) {
 	return (*flow.Store)(s).Start(ctx, f.Name, f.Key(input), input, f.Deadline, false)
 }
 
-// Restart is like [Flow.Start], but also replaces a run that is [Undone]. The new run has other idempotency keys, and none of the old one's
-// steps and events.
+// Restart is like [Flow.Start], but also replaces a run that is [Undone]. The new run may have another input. It has other
+// idempotency keys, and none of the old one's steps and events.
 func (f Flow[In]) Restart(ctx context.Context, s *Store, input In) (started bool, err error) {
 	return (*flow.Store)(s).Start(ctx, f.Name, f.Key(input), input, f.Deadline, true)
 }
@@ -134,10 +137,3 @@ func (r *Run) Sleep(d time.Duration) { (*flow.Execution)(r).Sleep(d) }
 
 // Undo adds an undo that belongs to no step. At the top of the function, it can undo what the transaction of [Flow.Start] has done.
 func (r *Run) Undo(name string, undo Func) { (*flow.Execution)(r).Undo(name, undo) }
-
-// Do is like [Exec], for a step without arguments. A replay cannot notice if the variables that the step uses have changed.
-//
-// undo is like the function of [Undo], or else [NothingToUndo]. A nil undo is like [Final].
-func (r *Run) Do(name string, step, undo Func) error {
-	return (*flow.Execution)(r).Do(name, step, optionsOfDo(step, undo))
-}

@@ -26,6 +26,7 @@ const giveRunToLaterVersionSQL = `UPDATE trip.holon_flow_runs
 const smoothTripValues = `
 input: {"password":"***","trip":"smooth"}
 result: "confirmed"
+do pay, arguments: "smooth"
 do seat, arguments: "<b>12A</b>\u001b[2J\u009b"
 do seat, result: "<b>12A</b>\u001b[2J\u009b"
 do door code, arguments: "***"
@@ -72,6 +73,7 @@ func TestOperatorRepairsFlows(t *testing.T) {
 		"flows ls --status stuck":                  `unknown status "stuck"`,
 		"flows show trip.book nobody":              `found no run "nobody"`,
 		"flows restart trip.book smooth":           "only an undone or dropped run",
+		"flows park trip.book smooth":              "is already done",
 		"flows drop trip.book smooth":              "is already done",
 		"flows resume trip.book --parked --node a": "with --node",
 	} {
@@ -83,6 +85,7 @@ func TestOperatorRepairsFlows(t *testing.T) {
 	o.typed(exit.Usage, "flows drop trip.book no-mail --parked")
 	o.typed(exit.Usage, "flows drop trip.book no-mail --force")
 	o.typed(exit.Usage, "flows restart trip.book --parked")
+	o.typed(exit.Usage, "flows park trip.book --parked")
 	nodes, err := admin.LocalNodeClients(o.program, o.dir)
 	require.NoError(t, err)
 	require.ErrorContains(t, nodes[0].Post(t.Context(), "/nodes/b/flows/drop", admin.FlowChangeRequest{Flow: "trip.book"}, nil), "give either")

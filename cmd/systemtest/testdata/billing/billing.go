@@ -102,7 +102,7 @@ func newHandler(db *sql.DB, outbox *events.Outbox, runs *steps.Store) http.Handl
 func sendLetter(context.Context, invoice) error { return events.Permanent(errors.New("no address")) }
 
 func charge(r *steps.Run, _ invoice) error {
-	if err := r.Do("charge", func(context.Context, contract.Once) error { return nil }, nil); err != nil {
+	if err := steps.Exec(r, "charge", func(context.Context, contract.Once, struct{}) error { return nil }, struct{}{}, steps.Final()); err != nil {
 		return err
 	}
 	panic("no receipt")

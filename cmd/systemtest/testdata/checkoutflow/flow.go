@@ -25,22 +25,22 @@ type Order struct {
 var Buy = steps.Flow[Order]{Name: "checkout.buy", Key: func(o Order) string { return o.ID }, Deadline: 15 * time.Minute}
 
 func (s *service) buy(r *steps.Run, o Order) error {
-	if err := r.Do("reserve", func(ctx context.Context, once contract.Once) error {
+	if err := steps.Exec(r, "reserve", func(ctx context.Context, once contract.Once, o Order) error {
 		_, err := s.stock.Reserve(ctx, stock.Request{Once: once, Order: o.ID, Items: o.Items})
 		return err
-	}, func(ctx context.Context, once contract.Once) error {
+	}, o, steps.Undo(func(ctx context.Context, once contract.Once, o Order) error {
 		_, err := s.stock.Release(ctx, stock.Request{Once: once, Order: o.ID})
 		return err
-	}); err != nil {
+	})); err != nil {
 		return err
 	}
-	if err := r.Do("charge", func(ctx context.Context, once contract.Once) error {
+	if err := steps.Exec(r, "charge", func(ctx context.Context, once contract.Once, o Order) error {
 		_, err := s.payment.Charge(ctx, payment.Request{Once: once, Order: o.ID, Cents: o.Cents})
 		return err
-	}, func(ctx context.Context, once contract.Once) error {
+	}, o, steps.Undo(func(ctx context.Context, once contract.Once, o Order) error {
 		_, err := s.payment.Refund(ctx, payment.Request{Once: once, Order: o.ID})
 		return err
-	}); err != nil {
+	})); err != nil {
 		return err
 	}
 	if settled, err := steps.Await(r, payment.WasSettled, 0); err != nil {
@@ -48,10 +48,10 @@ func (s *service) buy(r *steps.Run, o Order) error {
 	} else if !settled.Paid {
 		return status.New(status.Conflict, "unpaid", "the bank has not paid for order %s", o.ID)
 	}
-	return r.Do("ship", func(ctx context.Context, once contract.Once) error {
+	return steps.Exec(r, "ship", func(ctx context.Context, once contract.Once, o Order) error {
 		_, err := s.stock.Ship(ctx, stock.Request{Once: once, Order: o.ID})
 		return err
-	}, nil) // shipping cannot be undone
+	}, o, steps.Final()) // shipping cannot be undone
 }
 
 // Module declares the checkout module.

@@ -45,14 +45,14 @@ func selectedCheckout() modules.Module {
 
 // buyWithRenamedStep has "bill" for "charge". Its steps only tell the test that they were called.
 func buyWithRenamedStep(r *steps.Run, o Order) error {
-	report := func(context.Context, contract.Once) error {
+	report := func(_ context.Context, _ contract.Once, o Order) error {
 		probe.Reach(o.ID, "changed step")
 		return nil
 	}
-	if err := r.Do("reserve", report, report); err != nil {
+	if err := steps.Exec(r, "reserve", report, o, steps.Undo(report)); err != nil {
 		return err
 	}
-	return r.Do("bill", report, report)
+	return steps.Exec(r, "bill", report, o, steps.Undo(report))
 }
 
 // newHandler places orders of 3 items for 500 cents, and shows their runs. The parameter deadline replaces that of the flow.

@@ -117,8 +117,8 @@ func closeAfterReminder(r *steps.Run, v visit, db *sql.DB) error {
 	if _, err := steps.Await(r, wasReminded, 24*time.Hour); err != nil {
 		return err
 	}
-	return r.Do("close", func(ctx context.Context, _ contract.Once) error {
+	return steps.Exec(r, "close", func(ctx context.Context, _ contract.Once, v visit) error {
 		_, err := db.ExecContext(ctx, `UPDATE visits SET state = state || ' closed' WHERE number = $1`, v.Number)
 		return err
-	}, nil)
+	}, v, steps.Final())
 }

@@ -1,5 +1,5 @@
 // Package flowprogram has a flow whose input lists its steps. Each step and undo calls a provider, and ends as the response says. The tests
-// of releases compile this package with earlier releases too, so it may use only what 0.5 exports.
+// of releases compile this package with earlier releases too, so outside step.go it may use only what 0.5 exports.
 package flowprogram
 
 import (
@@ -80,11 +80,7 @@ func RunScript(r *steps.Run, in Input) error {
 			name = received.Step
 		}
 		isFinal = isFinal || name == "final"
-		var undo steps.Func
-		if !isFinal {
-			undo = providerCall(in.Key, "undo-"+name)
-		}
-		err := r.Do(name, providerCall(in.Key, name), undo)
+		err := takeStep(r, in.Key, name, isFinal)
 		if name == "optional" && errors.Is(err, errRefused) {
 			continue
 		}

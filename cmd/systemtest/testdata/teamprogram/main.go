@@ -141,7 +141,7 @@ func (d design) module(index int) modules.Module {
 	}
 	if d.name == "escalation" {
 		m = m.With(modules.Flow(escalate, func(r *steps.Run, _ message) error {
-			return r.Do("page", func(context.Context, contract.Once) error { return fault() }, steps.NothingToUndo)
+			return steps.Exec(r, "page", func(context.Context, contract.Once, struct{}) error { return fault() }, struct{}{})
 		}))
 	}
 	return m

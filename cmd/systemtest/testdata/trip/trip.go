@@ -56,9 +56,9 @@ func recordValues(r *steps.Run) error {
 }
 
 func book(r *steps.Run, b booking) error {
-	failFor := func(key string, err error) steps.Func {
-		return func(ctx context.Context, _ contract.Once) error {
-			switch b.Key {
+	failFor := func(key string, err error) func(context.Context, contract.Once, string) error {
+		return func(ctx context.Context, _ contract.Once, trip string) error {
+			switch trip {
 			case "slow":
 				<-ctx.Done()
 				return ctx.Err()
@@ -69,7 +69,7 @@ func book(r *steps.Run, b booking) error {
 		}
 	}
 	bankDown := errors.New("the bank does not answer")
-	if err := r.Do("pay", failFor("bank-down", bankDown), failFor("no-refund", bankDown)); err != nil {
+	if err := steps.Exec(r, "pay", failFor("bank-down", bankDown), b.Key, steps.Undo(failFor("no-refund", bankDown))); err != nil {
 		return err
 	}
 	switch b.Key {
@@ -82,10 +82,10 @@ func book(r *steps.Run, b booking) error {
 	case "declined", "no-refund":
 		return status.New(status.Conflict, "sold_out", "no seat is left")
 	case "paid-twice": // the repeated name parks the run
-		return r.Do("pay", failFor("", nil), steps.NothingToUndo)
+		return steps.Exec(r, "pay", failFor("", nil), b.Key)
 	}
-	if err := r.Do("ticket", failFor("", nil), nil); err != nil {
+	if err := steps.Exec(r, "ticket", failFor("", nil), b.Key, steps.Final()); err != nil {
 		return err
 	}
-	return r.Do("mail", failFor("no-mail", status.New(status.Invalid, "", "no such address")), nil)
+	return steps.Exec(r, "mail", failFor("no-mail", status.New(status.Invalid, "", "no such address")), b.Key, steps.Final())
 }

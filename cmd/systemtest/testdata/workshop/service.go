@@ -178,11 +178,17 @@ func (s *service) runJob(ctx context.Context, t Task) error {
 	return work(ctx, contract.Once{Key: t.Name}.For(t.Text))
 }
 
-// fulfil reserves an item and ships it. The task's name selects what happens in between.
+// asStep turns work that a job can do too into a step.
+func asStep(work steps.Func) func(context.Context, contract.Once, Task) error {
+	return func(ctx context.Context, once contract.Once, _ Task) error { return work(ctx, once) }
+}
+
+// fulfil reserves an item and ships it. The task's name selects what happens in between. In the kept data of 0.5 and 0.6, these steps were
+// taken without arguments, by functions that holon no longer has.
 func (s *service) fulfil(r *steps.Run, t Task) error {
-	item, err := steps.Do(r, "reserve", func(ctx context.Context, _ contract.Once) (string, error) {
+	item, err := steps.Call(r, "reserve", func(ctx context.Context, _ contract.Once, t Task) (string, error) {
 		return "book", s.record(ctx, Task{t.Name, "reserve"})
-	}, s.step(t.Name, "release"))
+	}, t, steps.Undo(asStep(s.step(t.Name, "release"))))
 	if err != nil {
 		return err
 	}
@@ -196,20 +202,23 @@ func (s *service) fulfil(r *steps.Run, t Task) error {
 	case "long", "long-overdue":
 		item, err = s.packAndAwait(r, t.Name)
 	case "paying-step":
-		err = r.Do("charge", s.payingStep(t.Name), nil)
+		err = steps.Exec(r, "charge", asStep(s.payingStep(t.Name)), t, steps.Final())
 	case "mid-step":
-		err = r.Do("charge", s.hangingStep(t.Name, "charge"), s.step(t.Name, "refund"))
+		err = steps.Exec(r, "charge", asStep(s.hangingStep(t.Name, "charge")), t,
+			steps.Undo(asStep(s.step(t.Name, "refund"))))
 	case "retrying":
-		err = r.Do("charge", s.failingStep(t.Name, "charge", events.RetryAfter(errStalled, Pause)), s.step(t.Name, "refund"))
+		err = steps.Exec(r, "charge", asStep(s.failingStep(t.Name, "charge", events.RetryAfter(errStalled, Pause))), t,
+			steps.Undo(asStep(s.step(t.Name, "refund"))))
 	case "parked":
-		err = r.Do("charge", s.failingStep(t.Name, "charge", events.Permanent(errStalled)), nil)
+		err = steps.Exec(r, "charge", asStep(s.failingStep(t.Name, "charge", events.Permanent(errStalled))), t, steps.Final())
 	case "undoing":
-		err = r.Do("charge", s.failingStep(t.Name, "charge", status.New(status.Conflict, "declined", "the bank has declined")), s.hangingStep(t.Name, "refund"))
+		err = steps.Exec(r, "charge", asStep(s.failingStep(t.Name, "charge", status.New(status.Conflict, "declined", "the bank has declined"))), t,
+			steps.Undo(asStep(s.hangingStep(t.Name, "refund"))))
 	}
 	if err != nil {
 		return err
 	}
-	return r.Do("ship", s.step(t.Name, "ship "+item), nil)
+	return steps.Exec(r, "ship", asStep(s.step(t.Name, "ship "+item)), t, steps.Final())
 }
 
 // packAndAwait packs the parcels, sleeps, and takes a signal. It returns the signal's text and the sum of the steps' results.

@@ -1,6 +1,7 @@
 package release_test
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
 	"path"
@@ -95,7 +96,12 @@ func TestChangedKeyOfAFlow(t *testing.T) {
 		second := newBilling(onlyNewInvoices, onlyNewInvoices)
 		require.Empty(t, s.deploy("2", second.Module))
 		s.publish(t.Context(), second.paid.Fact(withTenant{"acme", "1001"}))
-		require.False(t, second.start(t.Context(), s, withTenant{"acme", "1002"}))
+		require.False(t, second.start(t.Context(), s, withTenant{"", "1002"}))
+		s.write(t.Context(), func(ctx context.Context) error {
+			_, err := second.collect.Start(ctx, s.runs, withTenant{"acme", "1002"})
+			require.ErrorContains(t, err, "run_key_reused", "the stored input has no tenant")
+			return nil
+		})
 		require.True(t, second.start(t.Context(), s, withTenant{"acme", "1003"}))
 		require.True(t, second.start(t.Context(), s, withTenant{"acme", "2001"}))
 		s.awaitRuns(3, steps.Done)

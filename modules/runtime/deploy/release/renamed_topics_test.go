@@ -80,8 +80,8 @@ func TestLostRunKeepsItsKeysAfterARename(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, s *site) {
 		keyOfStep := func(version, module string, parts ...any) (key string) {
 			collect := steps.Flow[invoice]{Name: module + ".collect", Key: byNumber}
-			pay := func(_ context.Context, once contract.Once) (string, error) { return once.Key, nil }
-			run := func(r *steps.Run, _ invoice) (string, error) { return steps.Do(r, "pay", pay, nil) }
+			pay := func(_ context.Context, once contract.Once, _ invoice) (string, error) { return once.Key, nil }
+			run := func(r *steps.Run, i invoice) (string, error) { return steps.Call(r, "pay", pay, i, steps.Final()) }
 			require.Empty(t, s.deploy(version, moduleOf(module).With(modules.Flow(collect, run)).With(parts...)))
 			_, err := s.db.ExecContext(t.Context(), `DELETE FROM holon_flow_runs`)
 			require.NoError(t, err)

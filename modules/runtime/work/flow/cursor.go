@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/status"
 )
 
@@ -14,6 +15,10 @@ const (
 	determinismHint = "outside its steps, it must not use a map's order, a random value, time.Now, a database, or a variable that a step has set"
 	forceHint       = "or resume or cancel the run with --force"
 	holdHint        = "finish the deploy, " + forceHint
+
+	otherStepsRemedy = "deploy code with the recorded steps, in a fixed order, " + forceHint
+	// A forced resume matches steps by name. In a loop that names them by position, it would repeat some items and leave others out.
+	otherArgumentsRemedy = "deploy code that passes the recorded arguments, or cancel the run with --force"
 )
 
 // cursor is the position of an [Execution] in its run. It compares each step with the record, and has the ways in which an execution stops.
@@ -68,10 +73,13 @@ func (c *cursor) next(want wantedStep) *stepRecord {
 		s = c.add(want)
 	}
 	if !want.matches(s) {
-		c.haltAsChanged(fmt.Sprintf("has %q", want.Step))
+		c.haltAsChanged(fmt.Sprintf("has %q", want.Step), otherStepsRemedy)
 	}
 	if path := s.Args.difference(want.args); path != "" && !s.WasSpare {
-		c.haltAsChanged("passes another value for " + path)
+		c.haltAsChanged("passes another value for "+path, otherArgumentsRemedy)
+	}
+	if s.Args.Value == nil && !s.hasOutcome() { // an earlier release of holon has had steps without arguments
+		s.Args = want.args
 	}
 	if s.IsTentative {
 		c.replayIfDue()
@@ -167,9 +175,10 @@ func (c *cursor) reportMistake(problem string) {
 	c.function.report(problem)
 }
 
-// yieldIfDue leaves the next attempt to a new job, if this one has had its turn.
+// yieldIfDue leaves the next attempt to a new job, if the module stops or this job has repeated a step. So a stop interrupts no short
+// step, crashes in different steps do not add up and park the run, and the relay learns that an outage is over.
 func (c *cursor) yieldIfDue() {
-	if c.ctx.Err() != nil || c.job.hasHadItsTurn() {
+	if c.ctx.Err() != nil || jobs.HasStopBegun(c.ctx) || c.job.hasRepeatedStep {
 		c.halt(c.run.status, halt{isYielding: true})
 	}
 }
@@ -181,20 +190,23 @@ func (c *cursor) replayIfDue() {
 }
 
 // haltAsChanged halts a run whose function does not take the next recorded step.
-func (c *cursor) haltAsChanged(instead string) {
+func (c *cursor) haltAsChanged(instead, remedy string) {
 	problem := fmt.Sprintf("it has recorded %q where the code now %s", c.peek(), instead)
 	if c.job.isReplaying {
 		c.park("%s, although the function is the same: %s", problem, determinismHint)
 	}
-	c.haltAsUnfit(problem, "deploy code with the recorded steps, in a fixed order")
+	c.holdOrPark(problem, remedy+"; if the function is the same, then "+determinismHint)
 }
 
-// haltAsUnfit leaves a run to the later release that has worked on it. If there is none, it parks the run.
-func (c *cursor) haltAsUnfit(mismatch, remedy string) {
+// haltAsUnfit halts a run that an operator may force through the code.
+func (c *cursor) haltAsUnfit(mismatch, remedy string) { c.holdOrPark(mismatch, remedy+", "+forceHint) }
+
+// holdOrPark leaves a run to the later release that has worked on it. If there is none, it parks the run.
+func (c *cursor) holdOrPark(mismatch, remedy string) {
 	if c.job.code.isBefore(c.run.Latest) {
 		c.hold("a later release has worked on it, and " + mismatch)
 	}
-	c.parkWith(mismatch+": "+remedy+", "+forceHint, halt{mismatch: mismatch})
+	c.parkWith(mismatch+": "+remedy, halt{mismatch: mismatch})
 }
 
 // hold halts the run until a job of another release gets it.

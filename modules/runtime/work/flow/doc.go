@@ -4,6 +4,7 @@
 // run", so a repeated or outdated one does no harm. The relay, the claims of jobs and the timers do all queueing, leasing and waiting.
 //
 //   - A [Store] (store.go) starts and signals runs, and applies commands (command.go). Each change publishes such an event in its transaction.
+//     input.go refuses a start with a used key and another input.
 //   - A job (job.go) reads a run, executes it and saves it. An attempt (attempt.go) calls one step, and judges its error.
 //   - An [Execution] (execution.go, await.go) calls the flow's function from the top, and answers finished steps from the record. Its cursor
 //     (cursor.go) compares the two, and its supervisor (supervisor.go) notices a function that hangs or uses goroutines.
@@ -19,15 +20,17 @@
 //
 // A job saves the row before each attempt of a step, together with the result of the step before. So the row names every step that may have
 // had an effect, and n steps cost n+1 writes. These writes compare the row's version and read nothing, so on PostgreSQL those of many runs
-// share a commit. If the version has changed, the job starts over with the new row, and keeps its last attempt's result.
+// share a commit. If a signal or a cancellation has changed the version, the job goes on without a replay (conflict.go). After any other
+// change, it starts over with the new row, and keeps its last attempt's result.
 //
 // A short run is one row. A long run moves all that no longer changes to pages, so that each write has the same size.
 //
 // # Replays
 //
-// A step that the function reaches for the first time is tentative. The function is then called again from the top, and must arrive at the
-// same step with the same arguments. So a function that depends on anything but its record is parked before that has an effect. replays.go
-// says when this happens, because a replay before every step would cost the square of the steps.
+// A function runs straight through until its run waits, its module stops or its process dies. The next job calls it from the top, and it
+// must arrive at the recorded steps with the recorded arguments. Otherwise the run is parked before any further attempt.
+//
+// In a test, the function is also called again before each new step, which is tentative until then (strict.go).
 //
 // # Waits
 //

@@ -28,18 +28,19 @@ type undo struct {
 	action  Action
 	source  any
 	timeout time.Duration
+	// position is how many steps the function had reached when it added the undo.
+	position int
 }
 
-// StepOptions describe a step. The zero value is one without arguments and with nothing to undo.
+// StepOptions describe a step.
 type StepOptions struct {
 	// Source and UndoSource are the functions as the author has passed them.
 	Source, UndoSource any
 	// Args points to the step's arguments.
 	Args any
-	// IsUndoEmpty is true if Undo is steps.NothingToUndo. IsFinal is true if the step cannot be undone.
-	Undo                 Action
-	IsUndoEmpty, IsFinal bool
-	ReturnsError         bool
+	// Undo may be nil. IsFinal is true if the step cannot be undone.
+	Undo                  Action
+	IsFinal, ReturnsError bool
 	// Retry and Timeout replace those of the flow, unless they are zero.
 	Retry   []time.Duration
 	Timeout time.Duration
@@ -47,11 +48,9 @@ type StepOptions struct {
 	Mistake string
 }
 
-func (o StepOptions) hasUndo() bool { return o.Undo != nil && !o.IsUndoEmpty }
-
 // task returns the rules for the step's attempts.
 func (o StepOptions) task(f *Definition) task {
-	hasNothingToUndo := !o.hasUndo() && !o.IsFinal
+	hasNothingToUndo := o.Undo == nil && !o.IsFinal
 	t := task{source: o.Source, retry: o.Retry, timeout: cmp.Or(o.Timeout, f.Timeout), returnsError: o.ReturnsError || hasNothingToUndo}
 	if t.retry == nil {
 		t.retry = f.Retry
@@ -86,7 +85,7 @@ func (e *Execution) idleLimit() time.Duration { return 2 * e.job.store.gracePeri
 func (e *Execution) finish(end ending) {
 	r := e.run
 	if s := e.peek(); s != nil && s.Kind != kindUndo {
-		e.haltAsChanged("ends")
+		e.haltAsChanged("ends", otherStepsRemedy)
 	}
 	if r.Reason != "" {
 		e.undoAll()
@@ -111,7 +110,7 @@ func (e *Execution) finish(end ending) {
 	e.undoAll()
 }
 
-// confirmEnd returns the function's encoded result, once the replays have returned the same.
+// confirmEnd returns the function's encoded result, once the replays of a test have returned the same.
 func (e *Execution) confirmEnd(end ending) (result json.RawMessage) {
 	if end.err == nil && end.result != nil {
 		result = e.encode("its result", end.result)
@@ -145,7 +144,7 @@ func (e *Execution) undoAll() {
 		e.runUndo(u)
 	}
 	if e.peek() != nil {
-		e.haltAsChanged("ends")
+		e.haltAsChanged("ends", otherStepsRemedy)
 	}
 	e.halt(Undone, halt{})
 }
@@ -153,7 +152,7 @@ func (e *Execution) undoAll() {
 func (e *Execution) runUndo(u undo) {
 	want := wantedStep{Step: Step{Kind: kindUndo, Name: oneLine(u.name)}}
 	if u.action == nil {
-		if s := e.peek(); s != nil && want.matches(s) { // earlier code has had steps.NothingToUndo
+		if s := e.peek(); s != nil && want.matches(s) { // an earlier release of holon has recorded undos that did nothing
 			e.next(want).Status = Done
 		}
 		return
@@ -233,7 +232,7 @@ func (e *Execution) Undo(name string, action Action) {
 		e.park("Undo needs a function for %q", name)
 	}
 	e.checkUndo(name, true)
-	e.undos = append(e.undos, undo{name: name, action: action, source: action})
+	e.undos = append(e.undos, undo{name: name, action: action, source: action, position: e.reached})
 }
 
 func (e *Execution) checkUndo(name string, hasEffect bool) {
@@ -246,8 +245,8 @@ func (e *Execution) checkUndo(name string, hasEffect bool) {
 	e.undoNames[name] = true
 }
 
-// Do returns the recorded outcome of a step, and first runs the step if it has none.
-func Do[T any](e *Execution, name string, step func(context.Context, contract.Once) (T, error), o StepOptions) (result T, err error) {
+// Call returns the recorded outcome of a step, and first runs the step if it has none.
+func Call[T any](e *Execution, name string, step func(context.Context, contract.Once) (T, error), o StepOptions) (result T, err error) {
 	e.function.enter()
 	defer e.function.leave()
 	_, hasNoResult := any(result).(struct{})
@@ -267,8 +266,6 @@ func Do[T any](e *Execution, name string, step func(context.Context, contract.On
 		t := o.task(e.job.flow)
 		t.run = run
 		e.complete(s, t)
-		e.job.replays.planAfterStep(e.reached)
-		e.replayIfDue()
 	}
 	if s.isIrreversible() {
 		e.final = cmp.Or(e.final, name)
@@ -282,12 +279,6 @@ func Do[T any](e *Execution, name string, step func(context.Context, contract.On
 	return result, nil
 }
 
-// Do is like the function [Do], for a step without a result.
-func (e *Execution) Do(name string, step Action, o StepOptions) error {
-	_, err := Do(e, name, func(ctx context.Context, once contract.Once) (struct{}, error) { return struct{}{}, step(ctx, once) }, o)
-	return err
-}
-
 // reachStep checks a step, adds its undo, and returns its record.
 func (e *Execution) reachStep(name string, resultType reflect.Type, o StepOptions) *stepRecord {
 	want := wantedStep{Step: Step{Kind: kindDo, Name: oneLine(name)}, isFinal: o.IsFinal}
@@ -296,21 +287,18 @@ func (e *Execution) reachStep(name string, resultType reflect.Type, o StepOption
 		e.park("the step %q %s", name, o.Mistake)
 	}
 	e.checkType(resultType, "result", name)
-	if o.Args != nil {
-		argsType := reflect.TypeOf(o.Args).Elem()
-		e.checkType(argsType, "arguments", name)
-		want.args = arguments{Value: e.encode("an argument of "+name, o.Args), Fields: valueTypeOf(argsType).digest}
-		e.job.replays.confirms = true
-	}
+	argsType := reflect.TypeOf(o.Args).Elem()
+	e.checkType(argsType, "arguments", name)
+	want.args = arguments{Value: e.encode("an argument of "+name, o.Args), Fields: valueTypeOf(argsType).digest}
 	if !o.IsFinal {
-		e.checkUndo(name, o.hasUndo())
+		e.checkUndo(name, o.Undo != nil)
 	}
 	s := e.next(want)
 	if s.WasSpare {
 		e.restoreArguments(s, o)
 	}
 	if !o.IsFinal {
-		e.undos = append(e.undos, undo{name, o.Undo, o.UndoSource, o.Timeout})
+		e.undos = append(e.undos, undo{name, o.Undo, o.UndoSource, o.Timeout, e.reached})
 	} else if s.Attempts > 0 && !s.IsFinal {
 		e.haltAsUnfit(fmt.Sprintf("%q began with an undo, which the code no longer has", s), "deploy code with that undo")
 	}
@@ -320,8 +308,8 @@ func (e *Execution) reachStep(name string, resultType reflect.Type, o StepOption
 
 // restoreArguments gives a step's further attempts and its undo the arguments with which the step has begun.
 func (e *Execution) restoreArguments(s *stepRecord, o StepOptions) {
-	areNeeded := o.hasUndo() || !s.hasOutcome()
-	if areNeeded && o.Args != nil && s.Args.Value != nil {
+	areNeeded := o.Undo != nil || !s.hasOutcome()
+	if areNeeded && s.Args.Value != nil {
 		reflect.ValueOf(o.Args).Elem().SetZero()
 		e.decode(s.Args.Value, o.Args, true, func() string { return fmt.Sprintf("an argument of %q", s) })
 	}
@@ -357,6 +345,7 @@ func (e *Execution) complete(s *stepRecord, t task) {
 		if err := e.job.attempt(e.ctx, e.run, s, t, timeout); err != nil {
 			e.halt(e.run.status, halt{err: err})
 		}
+		e.job.attempting = e
 	}
 }
 

@@ -31,17 +31,18 @@ type job struct {
 	// ended is closed when the job has returned.
 	ended chan struct{}
 
-	// turnEnds is the time from which the job starts no further attempt, once hasAttempted is true.
-	turnEnds     time.Time
-	hasAttempted bool
+	// hasRepeatedStep is true once the job has made another attempt of a step than its first.
+	hasRepeatedStep bool
 	// unsaved is the step of the last attempt, until its result is saved. unsavedSeed identifies its run.
 	unsaved     *stepRecord
 	unsavedSeed string
+	// attempting is the execution that has made the last attempt.
+	attempting *Execution
 	// abort ends the context of the running attempt. It is nil between attempts.
 	abort atomic.Pointer[context.CancelCauseFunc]
 
 	// isReplaying is true if an earlier execution has agreed with the same record.
-	replays     replayPlan
+	replays     testReplays
 	isReplaying bool
 }
 
@@ -50,7 +51,7 @@ func Execute(ctx context.Context, s *Store, flow, key string) error {
 	ctx = jobs.LiftTimeLimit(ctx) // each step has its own
 	traceJob(ctx, flow)
 	f := s.flows[flow]
-	j := &job{store: s, flow: f, code: s.stampOf(f), ended: make(chan struct{}), turnEnds: time.Now().Add(f.Timeout / 10)}
+	j := &job{store: s, flow: f, code: s.stampOf(f), ended: make(chan struct{})}
 	j.renamedModules = s.renamedModules
 	defer close(j.ended)
 	key = s.keyOfWake(ctx, key)
@@ -109,7 +110,7 @@ func (j *job) execute(ctx context.Context, r *record) error {
 	}
 	isStillHeld := h.isHeld && r.problem == savedProblem && j.unsaved == nil
 	if !isStillHeld {
-		if err := j.saveHalted(ctx, r, h); err != nil {
+		if err := j.saveDespiteSignals(ctx, r, func() error { return j.saveHalted(ctx, r, h) }); err != nil {
 			return err
 		}
 	}
@@ -127,7 +128,7 @@ func (j *job) execute(ctx context.Context, r *record) error {
 
 // prepare adapts a record that was just read to this job and its code.
 func (j *job) prepare(r *record) {
-	j.replays = newReplayPlan(j.store.p.Test.IsStrict)
+	j.replays = testReplays{isStrict: j.store.p.Test.IsStrict}
 	j.isReplaying = false
 	r.problem = ""
 	j.renameTopics(r)
@@ -154,10 +155,13 @@ func isAtAttempt(r *record, seed string, s *stepRecord) bool {
 	return last.String() == s.String() && last.Attempts == s.Attempts
 }
 
-// executeUntilHalt executes a run as often as its replays need, and returns what follows.
+// executeUntilHalt executes a run, in a test as often as its replays need, and returns what follows.
 func (j *job) executeUntilHalt(ctx context.Context, r *record) halt {
+	if j.wasCanceledDuringStep(r) {
+		return j.undoWithoutReplay(ctx, r)
+	}
 	for {
-		e := &Execution{cursor: cursor{job: j, ctx: ctx, run: r}, undoNames: make(map[string]bool)}
+		e := j.newExecution(ctx, r)
 		e.toEnd()
 		if !e.halted.isReplaying {
 			return *e.halted
@@ -166,8 +170,9 @@ func (j *job) executeUntilHalt(ctx context.Context, r *record) halt {
 	}
 }
 
-// hasHadItsTurn reports whether the job should make way for those of other runs.
-func (j *job) hasHadItsTurn() bool { return j.hasAttempted && time.Now().After(j.turnEnds) }
+func (j *job) newExecution(ctx context.Context, r *record) *Execution {
+	return &Execution{cursor: cursor{job: j, ctx: ctx, run: r}, undoNames: make(map[string]bool)}
+}
 
 // saveHalted saves a run with its next event or its timer. The event of an interrupted job is delivered again, or parked, so that job needs
 // no new one, and fails.
@@ -209,6 +214,7 @@ func (j *job) save(ctx context.Context, r *record, wakes bool, wakeAt time.Time)
 	if err == nil {
 		r.version++
 		j.store.table.origin.recovery.noteSave(r, j.store.p.Now(), j.flow.Keep)
+		r.events.removed = nil
 		j.unsaved = nil
 	}
 	return err
@@ -216,25 +222,20 @@ func (j *job) save(ctx context.Context, r *record, wakes bool, wakeAt time.Time)
 
 // attempt records that a step begins, calls its task with a context that ends after timeout, and notes the outcome in s.
 func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, t task, timeout time.Duration) error {
-	// The step after a repeated one gets a new job. So crashes in different steps do not add up and park the run, and the relay learns that
-	// an outage is over.
-	if s.Attempts > 0 {
-		j.turnEnds = time.Time{}
-	}
 	s.Status = Running
 	s.Attempts++
 	s.Due = time.Time{}
 	s.HasBug = false
 	s.By.Release = j.code.Release
 	r.noteWriter(j.code)
-	if err := j.save(ctx, r, false, time.Time{}); err != nil {
+	if err := j.saveDespiteSignals(ctx, r, func() error { return j.save(ctx, r, false, time.Time{}) }); err != nil {
 		return err
 	}
 	a := attempt{task: t, step: *s, once: contract.Once{Key: r.Seed}.For(r.plainKey() + "\n" + s.String())}
 	endTrace := traceAttempt(ctx, s)
 	o := j.call(ctx, r, a, timeout)
 	endTrace(o.err)
-	j.hasAttempted = true
+	j.hasRepeatedStep = j.hasRepeatedStep || s.Attempts > 1
 	if crash := j.store.p.Test.Crash; crash != nil && crash(j.flow.Name, r.plainKey(), len(r.Steps), s.Step) {
 		return errChanged
 	}

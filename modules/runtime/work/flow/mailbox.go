@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"bytes"
 	"encoding/json"
 	"slices"
 	"time"
@@ -19,6 +20,8 @@ type event struct {
 type mailbox struct {
 	// waiting has the events of each topic in the order of their arrival. taken has the events in pages that were removed since the last save.
 	waiting, taken []*event
+	// removed has all events that were removed since the last save that has succeeded.
+	removed []*event
 }
 
 // Choice is one kind of event that ends an await.
@@ -52,11 +55,29 @@ func (m *mailbox) takeFirst(choices []Choice, isAccepted func(Choice, json.RawMe
 
 func (m *mailbox) remove(isGone func(*event) bool) {
 	for _, e := range m.waiting {
-		if e.ID != 0 && isGone(e) {
+		if !isGone(e) {
+			continue
+		}
+		m.removed = append(m.removed, e)
+		if e.ID != 0 {
 			m.taken = append(m.taken, e)
 		}
 	}
 	m.waiting = slices.DeleteFunc(m.waiting, isGone)
+}
+
+// countStored returns how many events have waited at the last save.
+func (m *mailbox) countStored() int { return len(m.waiting) + len(m.removed) }
+
+// repeatRemovals removes the events that an earlier copy of the mailbox has lost since its last save.
+func (m *mailbox) repeatRemovals(earlier mailbox) {
+	for _, gone := range earlier.removed {
+		i := slices.IndexFunc(m.waiting, func(e *event) bool { return e.Topic == gone.Topic && bytes.Equal(e.Data, gone.Data) })
+		if i >= 0 {
+			same := m.waiting[i]
+			m.remove(func(e *event) bool { return e == same })
+		}
+	}
 }
 
 // inRow returns the waiting events that are in no page.

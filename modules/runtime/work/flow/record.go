@@ -42,7 +42,7 @@ type stepRecord struct {
 	By stamp `json:"by,omitzero"`
 	// Reached is the run's clock before the step. It is zero if that equals Began.
 	Reached time.Time `json:"reached,omitzero"`
-	// IsTentative is true until a replay has confirmed the step. HasBug is true if the last attempt has shown a fault of the code.
+	// IsTentative is true until the run has entered the step. HasBug is true if the last attempt has shown a fault of the code.
 	IsTentative bool `json:"tentative,omitempty"`
 	HasBug      bool `json:"bug,omitempty"`
 	// WasSpare is true if other code has taken the step over. It then keeps its recorded arguments, and its values may have unknown fields.

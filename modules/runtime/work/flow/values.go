@@ -86,7 +86,7 @@ func decode(data []byte, to any) (ignored, err error) {
 	return ignored, nil
 }
 
-// arguments are those of a step. They are zero for a step that takes none.
+// arguments are those of a step. They are zero for some steps that an earlier release of holon has recorded.
 type arguments struct {
 	Value json.RawMessage `json:"value"`
 	// Fields is the valueType.digest of their type.

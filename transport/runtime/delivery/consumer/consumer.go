@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -94,6 +95,8 @@ type workTracker struct {
 	jobs wake.InFlight
 	// stopping is canceled when the consumer stops and its background work must give up. Start sets it.
 	stopping context.Context
+	// hasStopBegun is true from the call of Stop, which is some seconds earlier.
+	hasStopBegun atomic.Bool
 }
 
 // New validates the subscriptions against the declared subscribers, and returns their consumer.
@@ -102,7 +105,7 @@ func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscriptio
 	c.writer = newEffectWriter(c.cfg, &c.work.jobs)
 	jobCfg := jobs.Config{
 		Ports: cfg.Ports, Claims: jobs.NewClaimWriter(cfg.Ports.Jobs, cfg.Log, &c.work.jobs), Log: cfg.Log, NodeHasCrashed: cfg.HasCrashed,
-		Goroutines: &c.work.jobs, Stopping: func() context.Context { return c.work.stopping },
+		Goroutines: &c.work.jobs, Stopping: func() context.Context { return c.work.stopping }, HasStopBegun: &c.work.hasStopBegun,
 	}
 	var errs []error
 	handled := make(map[string]bool)
@@ -147,6 +150,7 @@ func (c *Consumer) Start(ctx context.Context) error {
 	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stopping, stopJobs := context.WithCancel(runCtx)
 	c.work.stopping = stopping
+	c.work.hasStopBegun.Store(false)
 	c.work.requests.Open()
 	var running sync.WaitGroup
 	shutDown := func() {
@@ -178,6 +182,7 @@ func (c *Consumer) Start(ctx context.Context) error {
 	}
 	c.stop = func() {
 		defer time.AfterFunc(c.stopTimeout/2, stopJobs).Stop()
+		c.work.hasStopBegun.Store(true)
 		c.work.requests.Close()
 		if router.Close() != nil || !c.work.wait(c.stopTimeout) {
 			c.cfg.Log.Error("handlers were still running when the consumer stopped")

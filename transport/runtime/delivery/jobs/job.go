@@ -40,6 +40,7 @@ type job struct {
 // run is the job's goroutine.
 func (j *job) run(ctx context.Context) {
 	defer j.runner.cfg.Goroutines.End()
+	ctx = context.WithValue(ctx, stopKey{}, j.runner.cfg.HasStopBegun)
 	ctx, j.cancel = context.WithCancelCause(ctx)
 	defer j.cancel(nil)
 	stopWatching := context.AfterFunc(j.runner.cfg.Stopping(), func() { j.cancel(ErrStopping) })

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holon/transport/contract"
@@ -30,6 +31,8 @@ type Config struct {
 	// Goroutines counts the running jobs. Stopping returns a context that is canceled when they must give up.
 	Goroutines *wake.InFlight
 	Stopping   func() context.Context
+	// HasStopBegun is the result of [HasStopBegun].
+	HasStopBegun *atomic.Bool
 }
 
 // Work is the module's code that a job runs.
