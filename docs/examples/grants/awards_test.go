@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"database/sql"
 	"fmt"
 	"net/http"
 	"slices"
@@ -8,9 +10,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
 
+	"holon/modules"
 	"holon/modules/mail"
 	"holon/modules/modulestest"
+	"holon/modules/storage"
+	"holon/modules/storage/steps"
 	"holon/transport/status"
 
 	"grants/foundation"
@@ -35,6 +41,7 @@ func decideThree(t *testing.T, n *modulestest.Node) {
 	f := signUpAtNorth(t, n)
 	require.Equal(t, application.Paid, f.decide(t, "<Choir>", 30_000_00))
 	require.Equal(t, application.Cancelled, f.decide(t, "Opera", 20_000_01), "the fund lacks a cent")
+	require.Equal(t, "the fund lacks the money", f.officer.get("/applications/2").CancelReason)
 	require.Equal(t, application.Rejected, f.decide(t, "Mural", 0))
 
 	funds := decode[budget.FundList](t, f.applicant.do("GET /funds", nil), http.StatusOK)
@@ -61,6 +68,31 @@ func TestAwards(t *testing.T) {
 		require.Contains(t, letter.HTML, "<i>&lt;Choir&gt;</i>")
 		require.Contains(t, string(letter.Attachments[0].Data), "Terms of the grant")
 	}, modulestest.AlsoOnPostgres())
+}
+
+func TestRestartedRunOfACancelledApplicationEnds(t *testing.T) {
+	t.Parallel()
+	var db *sql.DB
+	var runs *steps.Store
+	all := allModules()
+	i := slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == "application" })
+	all[i] = all[i].With(fx.Populate(&db, &runs))
+	f := signUpAtNorth(t, modulestest.Start(t, modulestest.InProcess, all))
+	require.Equal(t, application.Paid, f.decide(t, "Choir", 50_000_00))
+	require.Equal(t, application.Cancelled, f.decide(t, "Opera", 1))
+
+	award := steps.Flow[map[string]int]{Name: "application.award", Key: func(map[string]int) string { return "2" }}
+	north, err := foundation.Current.With(t.Context(), "north")
+	require.NoError(t, err)
+	require.NoError(t, storage.Transact(north, db, func(ctx context.Context) error {
+		_, err := award.Restart(ctx, runs, map[string]int{"id": 2, "reviews": 1})
+		return err
+	}))
+	f.officer.node.Advance(t, time.Minute)
+	run, err := award.State(north, runs, "2")
+	require.NoError(t, err)
+	require.Equal(t, steps.Undone, run.Status)
+	require.Contains(t, run.Error, "stays cancelled, because the fund lacks the money")
 }
 
 func TestPayoutWaitsForTheLetter(t *testing.T) {

@@ -7,6 +7,7 @@ replace holon => ../../..
 require (
 	github.com/stretchr/testify v1.12.1
 	gocloud.dev v0.51.0
+	go.uber.org/fx v1.24.0
 	holon v0.0.0
 )
 
@@ -108,7 +109,6 @@ require (
 	go.opentelemetry.io/otel/trace v1.48.0 // indirect
 	go.opentelemetry.io/proto/otlp v1.12.0 // indirect
 	go.uber.org/dig v1.19.0 // indirect
-	go.uber.org/fx v1.24.0 // indirect
 	go.uber.org/multierr v1.11.0 // indirect
 	go.uber.org/zap v1.28.0 // indirect
 	go.yaml.in/yaml/v3 v3.0.6 // indirect

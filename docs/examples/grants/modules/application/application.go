@@ -79,6 +79,7 @@ type Application struct {
 	Applicant    string     `json:"applicant"`
 	Status       Status     `json:"status" enum:"draft,submitted,reviewed,approved,rejected,paid,cancelled"`
 	GrantedCents *int64     `json:"granted_cents" doc:"null unless an officer has approved"`
+	CancelReason string     `json:"cancel_reason" doc:"empty unless the application is cancelled"`
 	CreatedAt    time.Time  `json:"created_at"`
 	SubmittedAt  *time.Time `json:"submitted_at"`
 }

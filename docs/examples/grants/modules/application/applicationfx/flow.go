@@ -6,6 +6,7 @@ import (
 
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
+	"holon/transport/status"
 
 	"grants/modules/application"
 	"grants/modules/budget"
@@ -29,9 +30,11 @@ type awarder struct {
 func newAwarder(s *store, m *mailer, awards budget.Awards) *awarder { return &awarder{s, m, awards} }
 
 func (w *awarder) run(r *steps.Run, s submission) error {
-	r.Undo("submit", func(ctx context.Context, _ contract.Once) error {
-		return w.store.advance(ctx, s.ID, application.Cancelled, application.Submitted, application.Reviewed, application.Approved)
-	})
+	cancelReason := "the foundation has stopped its processing"
+	r.Undo("submit", func(ctx context.Context, _ contract.Once) error { return w.cancel(ctx, s.ID, cancelReason) })
+	if err := steps.Exec(r, "check status", w.refuseIfCancelled, s.ID); err != nil {
+		return err
+	}
 	for range s.Reviews {
 		if _, err := steps.Await(r, application.WasReviewed, 0); err != nil {
 			return err
@@ -51,6 +54,9 @@ func (w *awarder) run(r *steps.Run, s submission) error {
 
 	award := budget.Award{ApplicationID: a.ID, FundID: a.FundID, Cents: *a.GrantedCents}
 	if err := steps.Exec(r, "reserve", budgetStep(w.awards.Reserve), award, steps.Undo(budgetStep(w.awards.Release))); err != nil {
+		if status.From(err).Reason == "fund_exhausted" {
+			cancelReason = "the fund lacks the money"
+		}
 		return err // the run is undone, which cancels the application
 	}
 	// The letter is a promise, so the steps from here on are final. An address that takes no mail parks the run.
@@ -63,8 +69,25 @@ func (w *awarder) run(r *steps.Run, s submission) error {
 	return steps.Exec(r, "record payout", w.recordPayout, a.ID, steps.Final())
 }
 
+// refuseIfCancelled ends a run that an operator has restarted. It would wait for reviews, which a cancelled application does not take.
+func (w *awarder) refuseIfCancelled(ctx context.Context, _ contract.Once, id int64) error {
+	a, err := w.store.get(ctx, id)
+	if err == nil && a.Status == application.Cancelled {
+		return status.New(status.Conflict, "application_cancelled",
+			"application %d stays cancelled, because %s: its applicant can submit a new one", id, a.CancelReason)
+	}
+	return err
+}
+
+func (w *awarder) cancel(ctx context.Context, id int64, reason string) error {
+	return w.store.advance(ctx, id, func(a *application.Application) {
+		a.Status = application.Cancelled
+		a.CancelReason = reason
+	}, application.Submitted, application.Reviewed, application.Approved)
+}
+
 func (w *awarder) closeReviews(ctx context.Context, _ contract.Once, id int64) error {
-	return w.store.advance(ctx, id, application.Reviewed, application.Submitted)
+	return w.store.advance(ctx, id, func(a *application.Application) { a.Status = application.Reviewed }, application.Submitted)
 }
 
 func (w *awarder) read(ctx context.Context, _ contract.Once, id int64) (application.Application, error) {
@@ -76,7 +99,7 @@ func (w *awarder) sendLetter(ctx context.Context, _ contract.Once, a application
 }
 
 func (w *awarder) recordPayout(ctx context.Context, _ contract.Once, id int64) error {
-	return w.store.advance(ctx, id, application.Paid, application.Approved)
+	return w.store.advance(ctx, id, func(a *application.Application) { a.Status = application.Paid }, application.Approved)
 }
 
 // budgetStep needs no idempotency key, because the budget module keeps one award for each application.

@@ -63,18 +63,18 @@ func (s *store) insert(ctx context.Context, a application.Application) (applicat
 
 func (s *store) update(ctx context.Context, a application.Application) (application.Application, error) {
 	return s.write(ctx, `UPDATE applications SET title = $2, summary = $3, fund_id = $4, cents = $5,
-		granted_cents = $6, status = $7, submitted_at = $8 WHERE id = $1`,
-		a.ID, a.Title, a.Summary, a.FundID, a.Cents, a.GrantedCents, a.Status, a.SubmittedAt)
+		granted_cents = $6, status = $7, submitted_at = $8, cancel_reason = $9 WHERE id = $1`,
+		a.ID, a.Title, a.Summary, a.FundID, a.Cents, a.GrantedCents, a.Status, a.SubmittedAt, a.CancelReason)
 }
 
-// advance sets the status if the application has one of the statuses in from. So a flow's step can repeat it.
-func (s *store) advance(ctx context.Context, id int64, to application.Status, from ...application.Status) error {
+// advance changes an application if it has one of the statuses in from. So a flow's step can repeat it.
+func (s *store) advance(ctx context.Context, id int64, change func(*application.Application), from ...application.Status) error {
 	return s.transact(ctx, func(ctx context.Context) error {
 		a, err := s.get(ctx, id)
 		if err != nil || !slices.Contains(from, a.Status) {
 			return err
 		}
-		a.Status = to
+		change(&a)
 		_, err = s.update(ctx, a)
 		return err
 	})
@@ -103,10 +103,11 @@ func (s *store) listReviews(ctx context.Context, id int64) ([]application.Review
 		`SELECT reviewer, score, comment, created_at FROM reviews WHERE application_id = $1 ORDER BY created_at`, id)
 }
 
-const columns = `id, title, summary, fund_id, cents, owner, applicant, status, granted_cents, created_at, submitted_at`
+const columns = `id, title, summary, fund_id, cents, owner, applicant, status, granted_cents, cancel_reason, created_at, submitted_at`
 
 func fields(a *application.Application) []any {
-	return []any{&a.ID, &a.Title, &a.Summary, &a.FundID, &a.Cents, &a.Owner, &a.Applicant, &a.Status, &a.GrantedCents, &a.CreatedAt, &a.SubmittedAt}
+	return []any{&a.ID, &a.Title, &a.Summary, &a.FundID, &a.Cents, &a.Owner, &a.Applicant, &a.Status, &a.GrantedCents,
+		&a.CancelReason, &a.CreatedAt, &a.SubmittedAt}
 }
 
 func eventOf(a application.Application) application.Event {

@@ -6,7 +6,7 @@
  * @typedef {{id: string, name: string, content_type: string, bytes: number, url: string}} Attachment
  * @typedef {{reviewer: string, score: number, comment: string}} Review
  * @typedef {{id: number, title: string, summary: string, fund_id: number, cents: number, owner: string, applicant: string,
- *   status: string, granted_cents: number | null, submitted_at: string | null}} Application
+ *   status: string, granted_cents: number | null, cancel_reason: string, submitted_at: string | null}} Application
  */
 
 /** @param {string} id */
@@ -91,7 +91,8 @@ export const mayJudge = (a, me) => a.owner !== me.id
 function facts(a) {
   const submitted = a.submitted_at && `submitted ${new Date(a.submitted_at).toLocaleDateString('en', { dateStyle: 'medium' })}`
   const granted = a.status !== 'cancelled' && a.granted_cents && `${euros(a.granted_cents)} granted`
-  return [`${a.applicant} asks for ${euros(a.cents)}`, submitted, granted].filter(Boolean).join(' · ')
+  const cancelled = a.cancel_reason && `cancelled because ${a.cancel_reason}`
+  return [`${a.applicant} asks for ${euros(a.cents)}`, submitted, granted, cancelled].filter(Boolean).join(' · ')
 }
 
 /** @param {Application} a */

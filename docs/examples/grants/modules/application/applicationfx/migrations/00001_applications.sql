@@ -12,6 +12,7 @@ CREATE TABLE applications (
   granted_cents bigint CHECK (granted_cents BETWEEN 1 AND cents),
   status        text NOT NULL DEFAULT 'draft'
     CHECK (status IN ('draft', 'submitted', 'reviewed', 'approved', 'rejected', 'paid', 'cancelled')),
+  cancel_reason text NOT NULL DEFAULT '',
   created_at    timestamptz NOT NULL DEFAULT now(),
   submitted_at  timestamptz,
   PRIMARY KEY (foundation, id)
