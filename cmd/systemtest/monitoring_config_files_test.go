@@ -86,9 +86,9 @@ func TestAlertRules(t *testing.T) {
 		"HolonEventsStuck": {
 			series{`holon_event_backlog_age_seconds{instance="a"}`: "0+60x90", `holon_event_backlog_age_seconds{instance="b"}`: "0+60x90"},
 			series{`holon_event_backlog_age_seconds{instance="a"}`: "800x90", `holon_event_backlog_age_seconds{instance="b"}`: "800x90"}},
-		"HolonOutletDrops": {
-			series{`holon_outlet_dropped_total{instance="a"}`: "0x85 7x5", `holon_outlet_dropped_total{instance="b"}`: "0x85 1x5"},
-			series{`holon_outlet_dropped_total`: "0x10 7x80"}},
+		"HolonOutletOverflows": {
+			series{`holon_event_backlog`: "0x70 1500x20", `holon_outlet_max_backlog`: "1000x91"},
+			series{`holon_event_backlog`: "1000x90", `holon_outlet_max_backlog`: "1000x90"}},
 		"HolonInletFails": {
 			series{`holon_inlet_failing{instance="a"}`: "0x70 1x20", `holon_inlet_failing{instance="b"}`: "0x90"},
 			series{`holon_inlet_failing`: "0x87 1x3"}},

@@ -555,7 +555,7 @@ user:
     # prefix of each event's CloudEvents source, as a URI reference; the module's name is appended, as in holon/order
     # HOLON_OUTLETS_NAME_SOURCE
     #source: holon
-    # maximum number of undelivered events that each module keeps for this outlet; beyond it the oldest are dropped; 1000 or more
+    # number of a module's undelivered events above which this outlet is reported as a problem; they keep waiting; 1000 or more
     # HOLON_OUTLETS_NAME_MAX_BACKLOG
     #max_backlog: 1000000
 

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"holon/cmd/internal/terminal"
 	"holon/modules/broker"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
@@ -21,8 +20,7 @@ type Brokers struct {
 	Inlets  []InletStatus  `json:"inlets,omitempty"`
 }
 
-// OutletStatus is the state of an outlet, which sends a module's events to an external broker. The outlet's backlog is reported
-// separately, like that of any subscriber.
+// OutletStatus is the state of an outlet, which sends a module's events to an external broker.
 type OutletStatus struct {
 	Name   string `json:"name"`
 	Module string `json:"module"`
@@ -39,8 +37,9 @@ type OutletStatus struct {
 	Reason string    `json:"reason,omitempty"`
 	// NextAttempt is the time of the next retry while events are waiting. It is zero if that time is unknown.
 	NextAttempt time.Time `json:"next_attempt,omitzero"`
-	// Dropped counts the deliveries that were removed because the backlog exceeded MaxBacklog. DroppedSince is the time of the oldest
-	// dropped event.
+	// Backlog counts the module's events that wait for the broker. It is some seconds old.
+	Backlog int `json:"backlog,omitempty"`
+	// Only nodes up to release 0.6 drop events, and set these fields. They stay, because NodeContract may only grow.
 	Dropped      int64     `json:"dropped,omitempty"`
 	DroppedSince time.Time `json:"dropped_since,omitzero"`
 }
@@ -121,15 +120,9 @@ func (b *Brokers) Merge(other Brokers) {
 		}
 		known := &b.Outlets[at]
 		if known.Reason == "" && o.Reason != "" {
-			if known.Dropped == 0 {
-				known.Node = o.Node
-			}
-			known.Since, known.Reason, known.NextAttempt = o.Since, o.Reason, o.NextAttempt
+			known.Node, known.Since, known.Reason, known.NextAttempt = o.Node, o.Since, o.Reason, o.NextAttempt
 		}
-		if o.Dropped > 0 && (known.Dropped == 0 || o.DroppedSince.Before(known.DroppedSince)) {
-			known.Node, known.DroppedSince = o.Node, o.DroppedSince // the replay must run on this node to reset its counter
-		}
-		known.Dropped += o.Dropped
+		known.Backlog = max(known.Backlog, o.Backlog) // the replicas of a module count the same log
 	}
 	for _, in := range other.Inlets {
 		at := slices.IndexFunc(b.Inlets, func(k InletStatus) bool { return k.Name == in.Name })
@@ -157,12 +150,13 @@ func (b *Brokers) sort() {
 // SubscriberName returns the name under which this broker connection subscribes to events, such as "outlet.billing".
 func (o OutletStatus) SubscriberName() string { return OutletPrefix + o.Name }
 
-// DescribeDroppedEvents returns a sentence about the events that were dropped because too many were waiting for the broker. It also
-// returns the arguments of the command that replays these events.
-func (o OutletStatus) DescribeDroppedEvents() (description, replayArgs string) {
-	description = fmt.Sprintf("outlet %s has dropped %s of %s, because its backlog was full (max_backlog)",
-		o.Name, terminal.Plural(int(o.Dropped), "event", "events"), o.Module)
-	return description, fmt.Sprintf("events replay --subscriber %s --since %s --node %s", o.SubscriberName(), terminal.Timestamp(o.DroppedSince), o.Node)
+// DescribeOverflow returns a sentence about a backlog that exceeds MaxBacklog, or "" for a smaller one.
+func (o OutletStatus) DescribeOverflow() string {
+	if o.Backlog <= o.MaxBacklog {
+		return ""
+	}
+	return fmt.Sprintf("%d events of %s wait for outlet %s, which is more than its max_backlog; the module refuses writes once its disk is low",
+		o.Backlog, o.Module, o.Name)
 }
 
 // Failing reports whether an error prevents receiving from the broker.

@@ -25,7 +25,7 @@ import (
 type brokerSendSettings struct {
 	Topics     []string `yaml:"topics" like:"topic,events" help:"public topics to send; a comma or YAML list; \"*\" means all, and order.* means all of the module order"`
 	Source     string   `yaml:"source" help:"prefix of each event's CloudEvents source, as a URI reference; the module's name is appended, as in holon/order"`
-	MaxBacklog int      `yaml:"max_backlog" help:"maximum number of undelivered events that each module keeps for this outlet; beyond it the oldest are dropped; 1000 or more"`
+	MaxBacklog int      `yaml:"max_backlog" help:"number of a module's undelivered events above which this outlet is reported as a problem; they keep waiting; 1000 or more"`
 
 	modules []kernel.Module
 }

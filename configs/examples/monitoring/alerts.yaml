@@ -60,14 +60,15 @@ groups:
             If a handler hangs, the log of the subscriber's node names it. For an outlet, the command shows why its broker takes nothing.
             If the publisher's log says "an event key is behind", use more keys, or modules.SharedCommits in the subscriber's module.
 
-      - alert: HolonOutletDrops
-        expr: sum by (namespace, outlet, module) (increase(holon_outlet_dropped_total[15m])) > 0
+      - alert: HolonOutletOverflows
+        expr: max by (namespace, module, subscriber) (holon_event_backlog > holon_outlet_max_backlog)
+        for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Outlet {{ $labels.outlet }} drops events of {{ $labels.module }}, because its backlog is full.
+          summary: More events of {{ $labels.module }} wait for {{ $labels.subscriber }} than its max_backlog.
           description: >-
-            Type "holon events ls" for the reason, and for the replay that sends the dropped events once the broker is back.
-            The log keeps them only for delivery.keep.
+            Type "holon events ls" for the reason. The events keep waiting, and the module refuses writes once its disk is low.
+            Repair the broker, add disk space, or discard the events with "holon events drop".
 
       - alert: HolonInletFails
         expr: max by (namespace, inlet) (holon_inlet_failing) > 0

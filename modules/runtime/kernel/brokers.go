@@ -38,11 +38,10 @@ func (p Placement) OutletSubscribers() []contract.Subscriber {
 	return out
 }
 
-// defaultOutletBacklog is how many unsent events a module keeps for a broker, if the outlet's configuration sets no MaxBacklog.
+// defaultOutletBacklog is the MaxBacklog of an outlet whose configuration sets none.
 const defaultOutletBacklog = 1_000_000
 
-// outletBacklogLimits returns how many unsent events a module may keep for each destination at a broker. The map is keyed by the name
-// of the subscriber that forwards events to the destination.
+// outletBacklogLimits returns the MaxBacklog of each outlet, by the name of its subscriber.
 func (p Placement) outletBacklogLimits() map[string]int {
 	limits := make(map[string]int, len(p.Outlets))
 	for _, o := range p.Outlets {

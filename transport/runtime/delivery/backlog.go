@@ -101,14 +101,12 @@ func (c *backlogCounter) isSharedAndEmpty() bool {
 	return isShared && !slices.ContainsFunc(c.lastCount(), func(b model.Backlog) bool { return b.Open+b.Parked > 0 })
 }
 
-// run counts the backlog periodically until ctx ends. Once for each countInterval, the relay then drops the oldest deliveries to any
-// external system (outlet) that is over its limit. So an outlet has time to work off a burst.
+// run counts the backlog periodically until ctx ends.
 //
 // On PostgreSQL, the idle modules of a node count at the same ticks, so that the store can combine their statements.
 func (c *backlogCounter) run(ctx context.Context) {
 	outage := model.NewOutageLogger(c.log, "the backlog can be counted again")
 	started := time.Now()
-	var nextTrim time.Time
 	isIdle := false
 	hasWarned := false
 	for ctx.Err() == nil {
@@ -132,10 +130,6 @@ func (c *backlogCounter) run(ctx context.Context) {
 		if c.relay.KnowsReplicas() && !hasWarned {
 			hasWarned = true
 			c.warnOfUnknownSubscribers()
-		}
-		if err == nil && !started.Before(nextTrim) {
-			nextTrim = next
-			c.relay.TrimExternalBacklogs(ctx, c.lastCount())
 		}
 		c.applyBackpressure(perEvent)
 		_ = wake.Sleep(ctx, max(busyCountInterval, countPauseFactor*duration))

@@ -24,14 +24,13 @@ var handleBuckets = []float64{100e-6, 500e-6, 2.5e-3, 10e-3, 50e-3, 250e-3, 1, 5
 type Metrics struct {
 	publishedTotal *prometheus.CounterVec
 	refusedTotal   *prometheus.CounterVec
-	droppedTotal   *prometheus.CounterVec
 	outcomes       *prometheus.CounterVec
 	lag            *prometheus.HistogramVec
 	handlingTime   *prometheus.HistogramVec
 
-	backlog, parked, backlogAge *prometheus.Desc
-	paused, diskLow, diskFree   *prometheus.Desc
-	writeDelay                  *prometheus.Desc
+	backlog, parked, backlogAge  *prometheus.Desc
+	paused, diskLow, diskFree    *prometheus.Desc
+	writeDelay, outletMaxBacklog *prometheus.Desc
 
 	mu sync.Mutex
 	// outboxes has the running outbox of each module. jobSlots has the concurrency semaphore of each subscriber with jobs.
@@ -57,8 +56,6 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 
 		publishedTotal: counter("holon_events_announced_total", "Events committed to a module's log, by topic.", "topic"),
 		refusedTotal:   counter("holon_events_refused_total", "Business writes refused because the backlog is full or the disk is low, by module.", "module"),
-		droppedTotal: counter("holon_outlet_dropped_total",
-			"Deliveries dropped because an outlet had more than its max_backlog, by outlet and module.", "outlet", "module"),
 		outcomes: counter("holon_event_deliveries_total",
 			"Hand-overs of events, by subscriber and outcome (delivered, retried, parked, postponed, unreachable).", "subscriber", "outcome"),
 
@@ -69,13 +66,15 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 		parked:  gauge("holon_event_parked", "Deliveries that are parked as dead letters, by module and subscriber.", "module", "subscriber"),
 		backlogAge: gauge("holon_event_backlog_age_seconds",
 			"Age of the oldest event that waits or is retried, by module and subscriber.", "module", "subscriber"),
+		outletMaxBacklog: gauge("holon_outlet_max_backlog",
+			"Backlog above which an outlet counts as a problem, by module and subscriber.", "module", "subscriber"),
 		paused: gauge("holon_event_line_resting",
 			"1 while events wait because the subscriber's side can take nothing, by module and subscriber.", "module", "subscriber"),
 		writeDelay: gauge("holon_event_write_delay_seconds", "Time that new writes wait under heavy load so that subscribers keep up, by module.", "module"),
 		diskLow:    gauge("holon_disk_low", "1 while business writes are refused because the disk is low, by module.", "module"),
 		diskFree:   gauge("holon_disk_free_bytes", "Free space of the disk below a module's store, as seen last.", "module"),
 	}
-	for _, c := range []prometheus.Collector{m.publishedTotal, m.refusedTotal, m.droppedTotal, m.outcomes, m.lag, m.handlingTime, m, capacity.Collector(m.capacityUsage)} {
+	for _, c := range []prometheus.Collector{m.publishedTotal, m.refusedTotal, m.outcomes, m.lag, m.handlingTime, m, capacity.Collector(m.capacityUsage)} {
 		if err := r.Register(c); err != nil {
 			return nil, err
 		}
@@ -134,7 +133,7 @@ func (m *Metrics) capacityUsage() (all []capacity.Use) {
 
 // Describe sends the descriptions of the gauges that Collect reports, as prometheus.Collector requires.
 func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{m.backlog, m.parked, m.backlogAge, m.paused, m.diskLow, m.diskFree, m.writeDelay} {
+	for _, d := range []*prometheus.Desc{m.backlog, m.parked, m.backlogAge, m.paused, m.diskLow, m.diskFree, m.writeDelay, m.outletMaxBacklog} {
 		ch <- d
 	}
 }
@@ -155,6 +154,9 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 		gauge(m.writeDelay, time.Duration(o.backlog.writeDelay.Load()).Seconds(), o.module)
 		for _, l := range o.RelayStates() {
 			gauge(m.paused, boolToFloat(l.IsPaused), o.module, l.Subscriber)
+			if limit, isOutlet := o.outlets[l.Subscriber]; isOutlet {
+				gauge(m.outletMaxBacklog, float64(limit), o.module, l.Subscriber)
+			}
 		}
 		for _, b := range o.backlog.lastCount() {
 			age := 0.0

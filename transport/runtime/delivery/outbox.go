@@ -39,6 +39,8 @@ type Outbox struct {
 	clock    *Clock
 	// topics has the module's topics by name. It does not change after NewOutbox.
 	topics map[string]*topic
+	// outlets is OutboxParams.Outlets.
+	outlets map[string]int
 	// stagesEvents is true on PostgreSQL if a topic is staged. All events of the module then pass through the staging table.
 	stagesEvents bool
 
@@ -86,8 +88,8 @@ type OutboxParams struct {
 	Boot string
 	// Watched maps a topic to a function that is called with each event of that topic after the commit. The function must not block.
 	Watched map[string]func(*model.Event)
-	// Outlets marks the Subscribers that are external systems, such as brokers. It maps each name to a backlog limit, beyond which the
-	// oldest deliveries are dropped. Deliveries to outlets do not count towards Settings.MaxBacklog.
+	// Outlets marks the Subscribers that are external systems, such as brokers. It maps each name to the outlet's max_backlog, which
+	// only the metrics use. Deliveries to outlets do not count towards Settings.MaxBacklog.
 	Outlets map[string]int
 	// Inlets are the names of the external message sources that are configured for the module on this node.
 	Inlets []string
@@ -123,7 +125,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	store := p.Ports
 	o := &Outbox{
 		module: p.Module, tenant: p.Tenant, ports: store, settings: p.Settings, log: p.Log, metrics: p.Metrics, clock: cmp.Or(p.Clock, NewClock(p.Log)),
-		topics: make(map[string]*topic), refusedTotal: p.Metrics.refusedTotal.WithLabelValues(p.Module),
+		topics: make(map[string]*topic), outlets: p.Outlets, refusedTotal: p.Metrics.refusedTotal.WithLabelValues(p.Module),
 		backlog: &backlogCounter{module: p.Module, store: store.Log, log: p.Log, busy: make(chan struct{}, 1), slowWrites: p.SlowWrites,
 			limit: p.Settings.MaxBacklog, hasTenants: p.Tenant != ""},
 	}
@@ -133,10 +135,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	cfg := relay.Config{
 		Module: p.Module, Release: p.Release, Boot: p.Boot, Outlets: p.Outlets, Inlets: p.Inlets, Topics: make(map[string][]string),
 		Ports: store, Publisher: p.Publisher, Settings: p.Settings, Log: p.Log, HasTenants: p.Tenant != "",
-		Metrics: func(subscriber string) relay.Metrics { return p.Metrics.relayMetrics(p.Module, subscriber) },
-		DroppedCounter: func(outlet string) prometheus.Counter {
-			return p.Metrics.droppedTotal.WithLabelValues(outlet, p.Module)
-		},
+		Metrics:        func(subscriber string) relay.Metrics { return p.Metrics.relayMetrics(p.Module, subscriber) },
 		OpenDeliveries: &o.backlog.open, LogChanged: &o.logChanged, OnNextTimer: o.timers.wakeIfDueSoon,
 	}
 	err := errors.Join(o.addTopics(p), o.addSubscribers(p.Subscribers, &cfg))

@@ -251,21 +251,3 @@ func TestAnOutletKeepsItsConcurrency(t *testing.T) {
 		require.Equal(t, 2, r.peak)
 	})
 }
-
-// TestAnOutletWorksOffABurst publishes more than max_backlog at once, which makes the outbox count its backlog early.
-func TestAnOutletWorksOffABurst(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h, r := newFixture(t), &slowReceiver{}
-		p := h.outboxParams()
-		p.Publisher, p.Outlets, p.SlowWrites = publisherFunc(r.Publish), map[string]int{"outlet.far": 10}, func(time.Duration) {}
-		p.Subscribers = []contract.Subscriber{{Name: "outlet.far", Topics: []contract.AnyTopic{sold}}}
-		var err error
-		h.outbox, err = delivery.NewOutbox(p)
-		require.NoError(t, err)
-		h.startOutbox(t)
-		advance(time.Second)
-		h.sellEach(t, 60, 1, 1)
-		advance(time.Minute)
-		require.Zero(t, h.outbox.RelayStates()[0].Dropped)
-	})
-}

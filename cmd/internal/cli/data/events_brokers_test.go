@@ -36,7 +36,6 @@ import (
 // switchedBroker is a broker that the test takes away and brings back.
 type switchedBroker struct {
 	away     atomic.Bool
-	sent     atomic.Int64
 	messages chan broker.Message
 }
 
@@ -46,7 +45,6 @@ func (b *switchedBroker) Send(_ context.Context, batch []broker.Event) error {
 	if b.away.Load() {
 		return errBrokerAway
 	}
-	b.sent.Add(int64(len(batch)))
 	return nil
 }
 
@@ -226,10 +224,10 @@ inlets:
 	o.sees("events ls --subscriber outlet.both --node b", `^  !! outlet both cannot send the events of stock \(for \w+, next attempt in \w+\): .*the broker is away\n`)
 	o.sees("describe --node a", `(?s)is ready.*!! inlet bank has been failing.*outlet +both +switched +to queue all\n`)
 	require.Contains(t, o.typed(exit.OK, "__complete events replay --subscriber outlet"), "outlet.both\noutlet.small\n")
-	replay := o.sees("events ls", `outlet small has dropped \d+ events of stock.*\n +→ holon (events replay .*)`)[1]
+	o.sees("events ls", `1200 events of stock wait for outlet small, .*\n +→ to discard them: holon events drop --subscriber outlet.small\n`)
 	top := o.typed(exit.OK, "top --once")
 	for _, pattern := range []string{
-		`! outlet both cannot send: .*away`, `! outlet small has dropped .* holon events replay`, `! inlet bank cannot receive on node a`,
+		`! outlet both cannot send: .*away`, `! 1200 events of stock wait for outlet small`, `! inlet bank cannot receive on node a`,
 		`stock ⇢ outlet.both +remote .* 1200 events`, `inlet.bank ⇢ shop`,
 	} {
 		require.Regexp(t, pattern, top)
@@ -249,10 +247,7 @@ inlets:
 	ofStock := o.sees("events ls --topic stock.noted", `(\S+) +stock.noted`)[1]
 	require.Contains(t, o.typed(exit.OK, "events replay --subscriber outlet.both --id "+ofStock), "1 event goes")
 	o.sees("events ls --state waiting", "no such events")
-	before := b.sent.Load()
-	require.Contains(t, o.typed(exit.OK, strings.TrimSuffix(replay, " --node b")), "1200 events go to outlet.small again")
-	o.sees("events ls --state waiting", "no such events")
-	require.Equal(t, before+1200, b.sent.Load())
+	require.NotContains(t, o.sees("events ls --subscriber outlet.small", "delivered"), "dropped")
 
 	good := broker.Message{ID: "m1", Body: []byte(`{"id":"7"}`)}
 	for _, m := range []broker.Message{good, good, {ID: "m2", Body: []byte("<xml>")}} {

@@ -168,8 +168,8 @@ func formatComparisons(backlog []admin.NodeBacklog, now time.Time) string {
 	return w.String()
 }
 
-// formatBrokerSendWarnings returns a warning for each connection to an external broker or webhook that cannot send events, or has dropped
-// some.
+// formatBrokerSendWarnings returns a warning for each connection to an external broker or webhook that cannot send events, or has too
+// many waiting.
 func formatBrokerSendWarnings(outlets []admin.OutletStatus, now time.Time, programName string) string {
 	w := new(strings.Builder)
 	for _, o := range outlets {
@@ -177,9 +177,8 @@ func formatBrokerSendWarnings(outlets []admin.OutletStatus, now time.Time, progr
 			next := cmdutil.TextIf(o.NextAttempt.After(now), ", next attempt in "+terminal.Ago(now, o.NextAttempt))
 			fmt.Fprintf(w, "  !! outlet %s cannot send the events of %s (for %s%s): %s\n", o.Name, o.Module, terminal.Ago(o.Since, now), next, terminal.Printable(o.Reason))
 		}
-		if o.Dropped > 0 {
-			what, replay := o.DescribeDroppedEvents()
-			fmt.Fprintf(w, "  !! %s\n     → %s %s\n", what, programName, replay)
+		if overflow := o.DescribeOverflow(); overflow != "" {
+			fmt.Fprintf(w, "  !! %s\n     → to discard them: %s events drop --subscriber %s\n", overflow, programName, o.SubscriberName())
 		}
 	}
 	return w.String()

@@ -23,8 +23,8 @@ func TestEventsOfNoNodeAreNotCalledAbsent(t *testing.T) {
 // The output of events is not renamed as a whole, because it has users' data in it.
 func TestAdviceForAnOutletUsesTheProgramsName(t *testing.T) {
 	t.Parallel()
-	outlets := []admin.OutletStatus{{Name: "warehouse", Module: "order", Dropped: 1}}
-	require.Contains(t, formatBrokerSendWarnings(outlets, time.Now(), "shop"), "→ shop events replay")
+	outlets := []admin.OutletStatus{{Name: "warehouse", Module: "order", Backlog: 1}}
+	require.Contains(t, formatBrokerSendWarnings(outlets, time.Now(), "shop"), "shop events drop")
 }
 
 // Every node of a module reports the backlog, but only one of them compares.

@@ -24,6 +24,7 @@ type BrokerStatusReporter struct {
 func (r *BrokerStatusReporter) Report() admin.Brokers {
 	b := admin.ConfiguredBrokers(r.Placement, r.Host.Placed())
 	relays, inlets := r.Host.Events().RelayStates(), r.Host.Inlets()
+	backlog := r.Host.Events().LastBacklog()
 	for i := range b.Outlets {
 		o := &b.Outlets[i]
 		o.Node = r.Node
@@ -31,7 +32,12 @@ func (r *BrokerStatusReporter) Report() admin.Brokers {
 			return relay.Module == o.Module && relay.Subscriber == o.SubscriberName()
 		}); at >= 0 {
 			relay := relays[at]
-			o.Since, o.Reason, o.NextAttempt, o.Dropped, o.DroppedSince = relay.Since, relay.Reason, relay.Until, relay.Dropped, relay.DroppedSince
+			o.Since, o.Reason, o.NextAttempt = relay.Since, relay.Reason, relay.Until
+		}
+		for _, counted := range backlog {
+			if counted.Module == o.Module && counted.Subscriber == o.SubscriberName() {
+				o.Backlog = counted.Open
+			}
 		}
 	}
 	for i := range b.Inlets {

@@ -109,9 +109,8 @@ func moduleProblems(module string, faults map[string]error, relays []relay.Relay
 		}
 	}
 	for _, o := range s.Outlets {
-		if o.Module == module && o.Dropped > 0 {
-			description, replay := o.DescribeDroppedEvents()
-			problems = append(problems, description+": holon "+replay)
+		if overflow := o.DescribeOverflow(); o.Module == module && overflow != "" {
+			problems = append(problems, overflow)
 		}
 	}
 	for _, in := range s.Inlets {

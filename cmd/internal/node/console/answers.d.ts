@@ -10,7 +10,7 @@ type Line = {kind: string, from?: string, to: string, place?: string, subscriber
 type Dependency = {kind: string, from: string, to: string, subscriber?: string}
 type StuckWork = {parked_events?: Record<string, number>, failing_events?: Record<string, number>, parked_runs?: number, failing_runs?: number,
   postponed_events?: Record<string, number>, failing_mails?: number, failed_schedules?: string[]}
-type Outlet = {name: string, module: string, kind: string, to: string, topics: string[], since?: string, reason?: string, dropped?: number}
+type Outlet = {name: string, module: string, kind: string, to: string, topics: string[], since?: string, reason?: string, backlog?: number, max_backlog: number}
 type Inlet = {name: string, module: string, kind: string, from: string, topics: string[], state: string, reason?: string, stored: number, repeated: number,
   parked: number, ignored: number}
 type Brokers = {outlets?: Outlet[], inlets?: Inlet[]}

@@ -178,7 +178,7 @@ func mergeBrokerStatuses(nodes []nodeSample) (all admin.Brokers) {
 	return all
 }
 
-// brokerProblems returns a problem for each broker connection that cannot send, cannot receive, or has dropped events.
+// brokerProblems returns a problem for each broker connection that cannot send, cannot receive, or has too many events waiting.
 func brokerProblems(b admin.Brokers, suggester CommandSuggester) (out []admin.ClusterProblem) {
 	for _, o := range b.Outlets {
 		waits := admin.ClusterProblem{
@@ -188,9 +188,8 @@ func brokerProblems(b admin.Brokers, suggester CommandSuggester) (out []admin.Cl
 		if o.Reason != "" && !slices.ContainsFunc(out, func(t admin.ClusterProblem) bool { return t.Command == waits.Command }) {
 			out = append(out, waits)
 		}
-		if o.Dropped > 0 {
-			what, replay := o.DescribeDroppedEvents()
-			out = append(out, admin.ClusterProblem{Text: what, Command: suggester.Program + " " + replay})
+		if overflow := o.DescribeOverflow(); overflow != "" {
+			out = append(out, admin.ClusterProblem{Text: overflow, Command: suggester.Program + " events ls"})
 		}
 	}
 	for _, in := range b.Inlets {

@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"holon/modules/runtime/kernel"
 )
 
 // BenchmarkBesideADeadOutlet measures a module and its other subscriber while an outlet has no backlog, and while it has a large one.
@@ -15,10 +13,10 @@ func BenchmarkBesideADeadOutlet(b *testing.B) {
 	for name, place := range map[string]func(testing.TB) *shopFixture{"files": onSQLite, "server": onPostgres} {
 		s := place(b)
 		s.broker.failWith(errBrokerDown)
-		measure := func(when string, changes ...func(*kernel.Placement)) {
+		measure := func(when string) {
 			b.Run(name+"/"+when, func(b *testing.B) {
 				for b.Loop() {
-					s.measure(b, changes...)
+					s.measure(b)
 				}
 			})
 		}
@@ -30,15 +28,14 @@ func BenchmarkBesideADeadOutlet(b *testing.B) {
 		n.awaitDelivered(books.Name)
 		n.stop()
 		measure("backlog")
-		measure("dropping", func(p *kernel.Placement) { p.Outlets[0].MaxBacklog = backlog - 50_000 })
 	}
 }
 
 // measure starts a node, and publishes events one at a time for eight seconds.
-func (s *shopFixture) measure(b *testing.B, changes ...func(*kernel.Placement)) {
+func (s *shopFixture) measure(b *testing.B) {
 	const during = 8 * time.Second // long enough for the backlog to be counted twice
 	booked := s.booked.Load()
-	n := s.start(b, changes...)
+	n := s.start(b)
 	defer n.stop()
 	began := time.Now()
 	n.sell("a", 0, 0)

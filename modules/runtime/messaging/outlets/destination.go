@@ -9,8 +9,7 @@ type Destination struct {
 	Topics []string
 	// Source is the prefix of each event's CloudEvents source attribute. It replaces "holon" in a source such as holon/order.
 	Source string
-	// MaxBacklog is the number of unsent events that each module keeps for this destination. If there are more, the oldest are
-	// dropped.
+	// MaxBacklog is the number of a module's unsent events above which this destination is reported as a problem. They keep waiting.
 	MaxBacklog int
 	// Kind is the type of broker, such as "kafka". Target holds the settings for that broker.
 	Kind   string

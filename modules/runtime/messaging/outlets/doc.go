@@ -1,11 +1,10 @@
 // Package outlets sends a module's events to the brokers that the configuration names.
 //
-// Each outlet is a subscriber of the module's outbox, so the relay keeps the order of events, retries and parks them, and limits the
-// backlog. The relay calls [Publisher], which selects the outlet. The outlet (outlet.go) converts the messages to CloudEvents and
-// passes them to a broker.Sender.
+// Each outlet is a subscriber of the module's outbox, so the relay keeps the order of events, and retries and parks them. The relay calls
+// [Publisher], which selects the outlet. The outlet (outlet.go) converts the messages to CloudEvents and passes them to a broker.Sender.
 //
 // The subscriber's name is outlet.NAME, in each module that has one of the outlet's topics. The senders open and close with the module.
-// Package transport/runtime/delivery/relay explains the backlog limit, the send rate, and replicas that lack an outlet.
+// Package transport/runtime/delivery/relay explains the backlog, the send rate, and replicas that lack an outlet.
 //
 // # Why the relay sends
 //

@@ -280,11 +280,6 @@ var (
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) ON CONFLICT DO NOTHING`,
 		`INSERT INTO {dropped} (event, subscriber) SELECT event, subscriber FROM {deliveries} AS d
 			WHERE `+idInListPostgres+` AND ($2 = '' OR `+deliveryState+` = $2) ON CONFLICT DO NOTHING`)
-	// selectOldestDeliveries selects the oldest deliveries of the subscriber $1 with ids above $2. The subqueries and the CASE hide
-	// the conditions from PostgreSQL's planner, whose statistics of a queue table are usually wrong.
-	selectOldestDeliveries = logSQL.addForBothEngines(`SELECT d.id, d.event, coalesce((SELECT time FROM {events} WHERE id = d.event), 0), d.parked FROM {deliveries} d
-		WHERE d.id > (SELECT CAST($2 AS bigint)) AND CASE WHEN d.subscriber = $1 THEN d.replay = '' OR d.parked <> 0 ELSE false END
-		ORDER BY d.id LIMIT (SELECT CAST($3 AS bigint))`)
 	deleteDropped = logSQL.addPerEngine(
 		`DELETE FROM {deliveries} AS d
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) RETURNING id`,
@@ -348,40 +343,6 @@ func dropDeliveries(ctx context.Context, q preparedStatements, idsJSON string, s
 	dropped, err := queryAll(ctx, q[deleteDropped], scanValue[int64], idsJSON, string(state))
 	slices.Sort(dropped)
 	return dropped, err
-}
-
-// DropOldest deletes and returns up to limit of a subscriber's oldest deliveries with ids above afterID. It includes parked deliveries
-// (dead letters). It skips redeliveries of past events that are still being attempted.
-//
-// The Event of each returned delivery has only its id and, if the log still has the event, its time. Unlike Drop, DropOldest makes other
-// nodes reload their deliveries only if it has dropped a parked one, which they have counted.
-func (a *adminStore) DropOldest(ctx context.Context, subscriber string, afterID int64, limit int) (oldest []model.Delivery, err error) {
-	var hasParked bool
-	scan := func(r rowScanner, d *model.Delivery) error {
-		var at int64
-		var isParked bool
-		err := r.Scan(&d.ID, &d.EventID, &at, &isParked)
-		hasParked = hasParked || isParked
-		d.Subscriber, d.Event = subscriber, &model.Event{ID: d.EventID, Time: fromUnixMicrosOrZero(at)}
-		return err
-	}
-	oldest, err = queryRowsReadOnly(ctx, a.db, selectOldestDeliveries, scan, subscriber, afterID, limit)
-	ids := mapSlice(oldest, func(d model.Delivery) int64 { return d.ID })
-	var dropped []int64
-	if err == nil && len(ids) > 0 {
-		// The write ignores the cancellation of ctx, because the caller must learn which deliveries were dropped.
-		err = a.db.Write(write.MarkFreeing(context.WithoutCancel(ctx)), func(ctx context.Context, q preparedStatements) (err error) {
-			dropped, err = dropDeliveries(ctx, q, jsonArray(ids), "")
-			if err != nil || !hasParked {
-				return err
-			}
-			return a.deliveries.incrementChangeCounter(ctx, q)
-		})
-	}
-	if err != nil {
-		return nil, fmt.Errorf("drop the oldest deliveries of %s: %w", subscriber, err)
-	}
-	return slices.DeleteFunc(oldest, func(d model.Delivery) bool { return !slices.Contains(dropped, d.ID) }), nil
 }
 
 // forEachBatch calls fn for each batch of deliveries that match f and are not in skipState. fn gets their ids as a JSON array.

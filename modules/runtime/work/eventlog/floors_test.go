@@ -78,7 +78,7 @@ func TestParkedWorkBelowTheFloor(t *testing.T) {
 	_, err = a.Drop(ctx, model.Filter{ID: all[3].EventID})
 	require.NoError(t, err)
 	requireBacklog(0, 3)
-	_, err = a.Ports().Admin.DropOldest(ctx, mailer, 0, 1)
+	_, err = a.Drop(ctx, model.Filter{ID: all[0].EventID})
 	require.NoError(t, err)
 	requireBacklog(0, 2)
 	b.saveOutcomes(t, ctx, model.Delivered, all[1].ID) // both nodes had sent it

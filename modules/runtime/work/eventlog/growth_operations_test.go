@@ -180,7 +180,6 @@ var operations = []operation{
 		one := model.Filter{ID: l.last[0].EventID, State: model.Parked}
 		l.need(l.ports.Admin.Retry(ctx, one))
 		l.need(l.ports.Admin.Drop(ctx, model.Filter{ID: one.ID}))
-		l.need(l.ports.Admin.DropOldest(ctx, counter, 0, 1))
 		l.need(l.ports.Log.Backlog(ctx))
 	}},
 

@@ -106,8 +106,8 @@ const (
 	Retrying  State = "retrying"
 	Parked    State = "parked"
 	Delivered State = "delivered"
-	// Dropped means that a delivery to an external system (an outlet) was discarded, and has not been replayed since. Either the
-	// outlet's backlog was too large, or an operator has dropped the delivery. Lists show this state, but a Filter cannot select it.
+	// Dropped means that a delivery to an external system (an outlet) was discarded, and has not been replayed since. Lists show this
+	// state, but a Filter cannot select it.
 	Dropped State = "dropped"
 	// Running means that the job of an open delivery is running. The log does not store this state: delivery.Admin asks the subscriber.
 	Running State = "running"

@@ -86,9 +86,6 @@ type AdminPort interface {
 	// and tags it with the replay id. It returns the number of new deliveries. After the commit it passes them to committed, which
 	// must not block.
 	Replay(ctx context.Context, subscriber, replay string, topics []string, f Filter, committed func([]Delivery)) (int, error)
-	// DropOldest deletes and returns up to limit of a subscriber's oldest unfinished deliveries with ids above after. It limits the
-	// backlog of an external system (an outlet). Deliveries that a replay has created are kept, unless they are parked.
-	DropOldest(ctx context.Context, subscriber string, after int64, limit int) ([]Delivery, error)
 }
 
 // ReconcilePort has the database operations that repair a subscriber after a restore from a backup. They compare the publisher's event

@@ -242,7 +242,7 @@ func (c *leaseCoordinator) claimShards(subscriber string, all leases) []int64 {
 	shards := all.share(c.id, subscriber)
 	if o := c.outlets[subscriber]; o != nil {
 		o.setReplicaCounts(len(all.having(subscriber)), len(all))
-		return shards // also during a pause, because one node must still catch up and trim
+		return shards // also during a pause, because one node must still catch up
 	}
 	if slices.Contains(shards, 0) {
 		schemas := all.best(subscriber)[0].offers[subscriber].schemas

@@ -43,10 +43,8 @@ type destination interface {
 	onPublishResult(relayCtx context.Context, a publishAttempt) actionAfterPublish
 	// successResetsBackoff reports whether each successful delivery resets the queue's backoff to its shortest pause.
 	successResetsBackoff() bool
-	// onPostponed is called when the subscriber has postponed a whole batch and the queue backs off. onDelivered is called for each
-	// successful delivery.
+	// onPostponed is called when the subscriber has postponed a whole batch and the queue backs off.
 	onPostponed(a publishAttempt)
-	onDelivered(d *queuedDelivery)
 	// mustCreateMissingDeliveries reports whether the relay must first create missing deliveries, for events that were published by a node which did
 	// not know this subscriber.
 	mustCreateMissingDeliveries() bool
@@ -107,7 +105,6 @@ func (defaultDestination) onPublishResult(context.Context, publishAttempt) actio
 }
 func (defaultDestination) successResetsBackoff() bool            { return false }
 func (defaultDestination) onPostponed(publishAttempt)            {}
-func (defaultDestination) onDelivered(*queuedDelivery)           {}
 func (defaultDestination) mustCreateMissingDeliveries() bool     { return false }
 func (defaultDestination) allNodesCreateMissingDeliveries() bool { return false }
 func (defaultDestination) fillRelayState(*RelayState)            {}

@@ -87,9 +87,8 @@
 // An outlet is a subscriber outside the program, such as a broker (see modules/runtime/messaging/outlets). The relay treats it differently
 // in three ways:
 //
-//   - The backlog has its own limit. After a count of the backlog, at most every 5 seconds, the delivering node drops the oldest deliveries
-//     beyond the limit, 500 at a time. It does not refuse writes, because a broker's outage must not stop the application. The cost is that
-//     an operator has to replay the dropped events after a long outage, within delivery.keep.
+//   - Its backlog does not count towards delivery.max_backlog, because a broker's outage must not stop the application. The events wait in
+//     the log, however many they are. The cost is that a long outage fills the disk, and only then does the module refuse writes.
 //   - When the receiver refuses requests because of their rate, a throttle (throttle.go) spaces them.
 //   - Sending pauses while the lease of any replica does not list the outlet, because that replica creates no deliveries for it. A node
 //     creates the missing deliveries before it begins to deliver, and once a minute. On PostgreSQL, the cost is one final statement under a

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/transport/runtime/delivery/model"
 )
@@ -22,29 +20,22 @@ const (
 )
 
 // outlet controls the sending to a subscriber outside the program, such as a broker. Such a system may be unavailable for days, and
-// that must not stop the module from publishing. So its deliveries do not count towards Settings.MaxBacklog. Each outlet has its own
-// backlog limit, beyond which the oldest deliveries are dropped.
+// that must not stop the module from publishing. So its deliveries do not count towards Settings.MaxBacklog. They wait in the log,
+// and only the disk limits their number.
 type outlet struct {
 	// destination is the sending policy that the outlet wraps. It is a jobDestination if the external subscriber declares a Timeout
 	// or a Concurrency, and otherwise a defaultDestination.
 	destination
-	cfg          *Config
-	name         string
-	maxBacklog   int
-	queue        *queue
-	reader       reader
-	recorder     *resultRecorder
-	droppedTotal prometheus.Counter
-	// Each of these fields rate-limits one log message:
-	//   - replicasLog: some replicas are not configured for this external subscriber
-	//   - overflowLog: deliveries were dropped
-	//   - trimLog: dropping has failed
-	//   - rateLog: the send rate was lowered
-	replicasLog, overflowLog, trimLog, rateLog *model.OutageLogger
+	cfg      *Config
+	name     string
+	queue    *queue
+	reader   reader
+	recorder *resultRecorder
+	// replicasLog rate-limits the message that some replicas lack this outlet, and rateLog the message that the send rate was lowered.
+	replicasLog, rateLog *model.OutageLogger
 
 	// The lock queue.mu guards the fields below.
 	throttle throttle
-	dropped  droppedEventRange
 	// replicaPause pauses sending while some replicas of the module are not configured for this external subscriber.
 	replicaPause backoff
 	// mustCatchUp blocks sending until the missing deliveries have been created. A replica that is not configured for this external
@@ -52,13 +43,12 @@ type outlet struct {
 	mustCatchUp bool
 }
 
-func newOutlet(base destination, maxBacklog int, rec *resultRecorder) *outlet {
+func newOutlet(base destination, rec *resultRecorder) *outlet {
 	cfg, name := rec.cfg, rec.subscriber
 	return &outlet{
-		destination: base, cfg: cfg, name: name, maxBacklog: maxBacklog, queue: rec.queue, reader: rec.reader, recorder: rec, mustCatchUp: cfg.Ports.Shared,
-		droppedTotal: cfg.DroppedCounter(strings.TrimPrefix(name, outletPrefix)),
-		replicasLog:  model.NewOutageLogger(cfg.Log, "all replicas have an outlet now", "subscriber", name),
-		overflowLog:  new(model.OutageLogger), trimLog: new(model.OutageLogger), rateLog: new(model.OutageLogger),
+		destination: base, cfg: cfg, name: name, queue: rec.queue, reader: rec.reader, recorder: rec, mustCatchUp: cfg.Ports.Shared,
+		replicasLog: model.NewOutageLogger(cfg.Log, "all replicas have an outlet now", "subscriber", name),
+		rateLog:     new(model.OutageLogger),
 	}
 }
 
@@ -137,22 +127,6 @@ func (o *outlet) onPostponed(a publishAttempt) {
 	}
 }
 
-// onDelivered clears the summary of dropped deliveries once an operator's replay has resent them.
-//
-// The replay must have started after the last dropped event. Replay ids and event ids are both UUIDv7s, so comparing them shows that.
-// The replay must also deliver the first dropped event. If that event has expired, any other dropped event is enough.
-func (o *outlet) onDelivered(d *queuedDelivery) {
-	if d.Replay == "" {
-		return
-	}
-	o.queue.mu.Lock()
-	defer o.queue.mu.Unlock()
-	r := &o.dropped
-	if d.Replay > r.lastID && (d.EventID == r.firstID || r.oldestHasExpired(o.cfg.Settings.Keep) && d.EventID <= r.lastID) {
-		*r = droppedEventRange{}
-	}
-}
-
 // setReplicaCounts pauses sending while only some replicas of the module are configured for this external subscriber. The other
 // replicas create no deliveries for the subscriber, so later events could overtake their events of the same key.
 func (o *outlet) setReplicaCounts(withOutlet, total int) {
@@ -198,95 +172,4 @@ func (o *outlet) allNodesCreateMissingDeliveries() bool {
 	return !o.replicaPause.isActive()
 }
 
-func (o *outlet) fillRelayState(s *RelayState) {
-	o.replicaPause.fillRelayState(s)
-	if time.Since(o.dropped.droppedAt) < o.cfg.Settings.Keep { // after that, no replay finds the events
-		s.Dropped, s.DroppedSince = o.dropped.count, o.dropped.oldest
-	}
-}
-
-// trimBacklog drops the oldest deliveries to this external subscriber if its backlog exceeds the limit. Deliveries of a replay are
-// neither counted nor dropped unless they are parked, because a replay resends events that were dropped earlier.
-func (o *outlet) trimBacklog(ctx context.Context, b model.Backlog) {
-	excess := b.Open - b.Replays + b.Parked - o.maxBacklog
-	if excess <= 0 || !o.reader.runsSubscriberMaintenance() {
-		return
-	}
-	if err := o.dropOldest(ctx, excess); err != nil && ctx.Err() == nil && o.trimLog.RecordFailure(err) {
-		o.cfg.Log.ErrorContext(ctx, "could not drop the oldest deliveries of an outlet", "subscriber", o.name, "err", err)
-	}
-}
-
-// dropOldest drops the oldest deliveries to this external subscriber. Unlike an operator's drop command, it does not make the relay
-// reload the queues of other subscribers.
-func (o *outlet) dropOldest(ctx context.Context, count int) error {
-	before, ids := o.droppedEvents(), make(map[int64]bool)
-	defer func() {
-		if len(ids) > 0 {
-			o.reader.onDrop(ids)
-			o.logDropped(ctx, before)
-		}
-	}()
-	for after := int64(0); len(ids) < count; {
-		oldest, err := o.cfg.Ports.Admin.DropOldest(ctx, o.name, after, min(count-len(ids), model.CleanupBatchSize))
-		if err != nil || len(oldest) == 0 {
-			return err
-		}
-		o.droppedTotal.Add(float64(len(oldest)))
-		now := time.Now()
-		o.queue.mu.Lock()
-		for _, d := range oldest {
-			ids[d.ID], after = true, d.ID
-			o.dropped.add(d.Event, now)
-		}
-		o.queue.mu.Unlock()
-	}
-	return nil
-}
-
-func (o *outlet) droppedEvents() droppedEventRange {
-	o.queue.mu.Lock()
-	defer o.queue.mu.Unlock()
-	return o.dropped
-}
-
-// logDropped logs that deliveries were dropped, with the replay command that sends them again. It logs at most once a minute, unless
-// the command has changed because it must start at an earlier event.
-func (o *outlet) logDropped(ctx context.Context, before droppedEventRange) {
-	dropped, keep := o.droppedEvents(), o.cfg.Settings.Keep
-	if dropped.count == 0 || !o.overflowLog.RecordFailure(nil) && dropped.oldest.Equal(before.oldest) {
-		return
-	}
-	hint := fmt.Sprintf("when the outlet sends again, run the earliest command that a node has logged for this outage: "+
-		"holon events replay --subscriber %s --since %s", o.name, dropped.oldest.UTC().Format(time.RFC3339))
-	if dropped.oldestHasExpired(keep) {
-		hint = "dropped events that are older than delivery.keep are lost: raise that or max_backlog to lose no more; for the others, " + hint
-	}
-	o.cfg.Log.ErrorContext(ctx, "an outlet has more deliveries than its max_backlog, so the oldest are dropped", "subscriber", o.name,
-		"dropped", dropped.count, "max_backlog", o.maxBacklog, "keep", keep, "hint", hint)
-}
-
-// droppedEventRange summarizes the deliveries to an external system that were dropped because its backlog was too large, and have not been
-// replayed since.
-type droppedEventRange struct {
-	count int64
-	// firstID and lastID are the lowest and the highest id of the dropped events.
-	firstID, lastID string
-	// oldest is the time of the oldest event, and droppedAt the time of the last drop.
-	oldest, droppedAt time.Time
-}
-
-func (r *droppedEventRange) add(e *model.Event, now time.Time) {
-	if r.count == 0 {
-		r.firstID = e.ID
-	}
-	if r.oldest.IsZero() || !e.Time.IsZero() && e.Time.Before(r.oldest) {
-		r.oldest = e.Time
-	}
-	r.count, r.firstID, r.lastID, r.droppedAt = r.count+1, min(r.firstID, e.ID), max(r.lastID, e.ID), now
-}
-
-// oldestHasExpired reports whether the oldest dropped event is older than keep, so that the log may have deleted it.
-func (r *droppedEventRange) oldestHasExpired(keep time.Duration) bool {
-	return time.Since(r.oldest) > keep
-}
+func (o *outlet) fillRelayState(s *RelayState) { o.replicaPause.fillRelayState(s) }

@@ -11,8 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
@@ -41,10 +39,8 @@ type Config struct {
 	Interceptor func(context.Context, *model.Event) (intercepted bool, err error)
 	Settings    model.Settings
 	Log         *slog.Logger
-	// Metrics returns the metrics of a subscriber. DroppedCounter returns the counter of the deliveries to an external system (an
-	// outlet) that were dropped because its backlog was too large.
-	Metrics        func(subscriber string) Metrics
-	DroppedCounter func(outlet string) prometheus.Counter
+	// Metrics returns the metrics of a subscriber.
+	Metrics func(subscriber string) Metrics
 
 	// OpenDeliveries is the outbox's estimate of how many deliveries are waiting. On SQLite the relay keeps it up to date between the
 	// periodic counts.
@@ -101,7 +97,7 @@ func (r *Relay) SetInterceptor(fn func(context.Context, *model.Event) (bool, err
 // addSubscriber creates the queue, the reader, the sender and the delivery loop for one subscriber.
 func (r *Relay) addSubscriber(s contract.Subscriber, lim deliveryLimits) {
 	cfg, q := r.cfg, newQueue()
-	maxBacklog, isOutlet := cfg.Outlets[s.Name]
+	_, isOutlet := cfg.Outlets[s.Name]
 	q.keys.hasTenants = cfg.HasTenants
 	q.keys.backsOffByTenant = cfg.HasTenants && !isOutlet // all tenants have the same receiver
 	if s.Retry == nil {
@@ -126,7 +122,7 @@ func (r *Relay) addSubscriber(s contract.Subscriber, lim deliveryLimits) {
 		}
 	}
 	if isOutlet {
-		r.outlets[s.Name] = newOutlet(dest, maxBacklog, rec)
+		r.outlets[s.Name] = newOutlet(dest, rec)
 		dest = r.outlets[s.Name]
 	}
 	pub := newPausablePublisher(cfg, s.Name, &r.sends, &r.draining)
@@ -249,15 +245,6 @@ func (r *Relay) OnDrop(ids []int64) {
 	}
 	for _, s := range r.subscribers {
 		s.reader.onDrop(set)
-	}
-}
-
-// TrimExternalBacklogs drops the oldest deliveries to each external system (outlet) whose backlog exceeds its limit.
-func (r *Relay) TrimExternalBacklogs(ctx context.Context, backlog []model.Backlog) {
-	for _, b := range backlog {
-		if o := r.outlets[b.Subscriber]; o != nil {
-			o.trimBacklog(ctx, b)
-		}
 	}
 }
 

@@ -236,7 +236,6 @@ func (s *sender) recordResponses(ctx context.Context, a publishAttempt) (running
 	}
 	for i, d := range a.sent {
 		if a.failures == nil || a.failures[i] == nil {
-			s.dest.onDelivered(d)
 			s.recorder.recordSuccess(d, a.events[i])
 		} else if v := model.VerdictOf(a.failures[i]); v == model.VerdictJobRunning || v == model.VerdictJobQueued {
 			running, queued = append(running, d), v == model.VerdictJobQueued

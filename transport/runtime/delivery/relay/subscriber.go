@@ -298,10 +298,6 @@ type RelayState struct {
 	Since  time.Time `json:"since,omitzero"`
 	Reason string    `json:"reason,omitempty"`
 	Until  time.Time `json:"until,omitzero"`
-	// Dropped counts the deliveries to an external system that this node has dropped because the backlog was too large. DroppedSince
-	// is the time of the oldest dropped event. Both are reset by a replay that starts at that time, and by a restart of the module.
-	Dropped      int64     `json:"dropped,omitzero"`
-	DroppedSince time.Time `json:"dropped_since,omitzero"`
 }
 
 func (r *subscriberRelay) state() RelayState {

@@ -13,18 +13,21 @@ export function outsides({ outlets = [], inlets = [] }) {
     const parts = outlets.filter(o => o.name === name)
     const { kind, to } = parts[0]
     const reason = parts.find(o => o.reason)?.reason
-    const dropped = parts.reduce((n, o) => n + (o.dropped || 0), 0)
+    const waiting = parts.filter(overflows).reduce((n, o) => n + (o.backlog ?? 0), 0)
     return { id: `/outlet.${name}`, name, what: `outlet, ${kind}`, place: to, topics: parts.flatMap(o => o.topics), reason,
-      state: reason ? 'cannot send' : dropped ? `${number(dropped)} dropped` : 'ready', mood: reason || dropped ? 'failing' : 'ready' }
+      state: reason ? 'cannot send' : waiting ? `${number(waiting)} waiting` : 'ready', mood: reason || waiting ? 'failing' : 'ready' }
   })]
 }
 
 /** @param {Inlet} i */
 const inletMood = i => i.state === 'failing' ? 'failing' : i.state === 'receiving' ? 'ready' : 'starting'
 
-/** outletTrouble says why an outlet waits, and what it has dropped. @param {Outlet | undefined} o */
+/** overflows reports whether more events wait for an outlet than its max_backlog. @param {Outlet} o */
+const overflows = o => (o.backlog ?? 0) > o.max_backlog
+
+/** outletTrouble says why an outlet waits, and whether too many events do. @param {Outlet | undefined} o */
 export const outletTrouble = o => html`${o?.reason ? html`<p class="reason">waiting for ${age(o.since)}: <bdi>${o.reason}</bdi></p>` : nothing}
-  ${o?.dropped ? html`<p class="reason">${many(o.dropped, 'event')} dropped: the backlog was full</p>` : nothing}`
+  ${o && overflows(o) ? html`<p class="reason">more than ${many(o.max_backlog, 'event')} wait (max_backlog)</p>` : nothing}`
 
 /** inletTable has the state of inlets, and their messages since the start. @param {Inlet[]} inlets */
 export const inletTable = inlets => html`<table class="list flow">${columns('Inlet | Feeds | State | Stored> | Repeated> | Parked> | Ignored>')}
