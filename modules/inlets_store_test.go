@@ -110,8 +110,13 @@ func TestBadMessagesAreParked(t *testing.T) {
 		require.Equal(t, []payment{{"ada", 2}}, n.booked.all())
 		require.Equal(t, []payment{{"ada", 2}}, n.watched.all())
 
-		// Without a change of the program, a retry helps only the message that lacks an id.
-		_, err := n.host.Events().Retry(t.Context(), model.Filter{State: model.Parked})
+		// Without a change of the program, a retry helps only the message that lacks an id. A later message of its key has overtaken that.
+		retried, err := n.host.Events().Retry(t.Context(), model.Filter{State: model.Parked})
+		require.ErrorContains(t, err, `(key "ada", for `+ledgerSubscriber.Name+") is overtaken")
+		require.Equal(t, len(bad)-1, retried)
+		n.awaitDeliveries(t)
+		require.Equal(t, []payment{{"ada", 2}}, n.booked.all())
+		_, err = n.host.Events().Retry(t.Context(), model.Filter{State: model.Parked}, ledgerSubscriber.Name)
 		require.NoError(t, err)
 		n.awaitDeliveries(t)
 		require.ElementsMatch(t, []payment{{"ada", 2}, {"ada", 1}}, n.booked.all())

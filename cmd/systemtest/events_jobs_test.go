@@ -154,7 +154,7 @@ func TestCodeAndOperatorsSteerJobs(t *testing.T) {
 	})
 }
 
-func TestRetryWarnsOfLaterEvents(t *testing.T) {
+func TestRetryRefusesAnOvertakenJob(t *testing.T) {
 	testenv.Deep(t)
 	onSQLiteAndTwoReplicas(t, func(t *testing.T, replicas int) {
 		results := make(chan string, 2)
@@ -166,12 +166,15 @@ func TestRetryWarnsOfLaterEvents(t *testing.T) {
 		parked := s.awaitRows(2, "--state", "parked")
 		s.publish("mail", "order", 1)
 		s.awaitRows(1, "--state", "delivered")
-		for _, row := range parked {
-			for _, command := range []string{"show", "retry"} {
-				output := s.events(command, row.ID)
-				require.Equal(t, row.Key == "order-0", strings.Contains(output, `!! later events of key "`+row.Key+`" have been handled`), output)
-			}
-		}
+		output := runCLI(t, 1, s.dir, "events", "retry", parked[0].ID, parked[1].ID)
+		require.Contains(t, output, "1 delivery is due at once")
+		overtaken := s.awaitRows(1, "--state", "parked")[0]
+		require.Contains(t, output, "event "+overtaken.ID+` (key "order-0", for `+overtaken.Subscriber+") is overtaken by event ")
+		require.Contains(t, output, "--accept "+overtaken.ID)
+		require.Contains(t, s.events("show", overtaken.ID), "overtaken; ")
+		output = runCLI(t, 1, s.dir, "events", "retry", "--subscriber", overtaken.Subscriber)
+		require.Equal(t, 1, strings.Count(output, "is overtaken"), output)
+		s.events("retry", overtaken.ID, "--accept", overtaken.ID)
 		s.awaitRows(3, "--state", "delivered")
 	})
 }

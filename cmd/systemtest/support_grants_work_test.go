@@ -61,7 +61,7 @@ func (g *grantsSite) leaveWork() {
 // finishRunsAndEvents ends the outage, retries the parked event, and takes both open runs to their payouts.
 func (g *grantsSite) finishRunsAndEvents() {
 	require.NoError(g.t, os.Remove(g.path("outage")))
-	g.node.RunCommand("events", "retry", "--topic", g.release.applicationModule+".changed", "--state", "parked")
+	g.node.RunCommand("events", "retry", "--topic", g.release.applicationModule+".changed", "--state", "parked", "--accept", "all")
 	g.review(submittedApplication)
 	g.approve(submittedApplication)
 	g.awaitStatus(approvedApplication, "paid")

@@ -309,8 +309,6 @@ type EventDetails struct {
 	Attributes   map[string]string `json:"attributes,omitempty"`
 	DataWithheld string            `json:"data_withheld,omitempty"`
 	Deliveries   []DeliveryStatus  `json:"deliveries"`
-	// Warning is set if the request has the parameter warn, and a retry would come after later events of the same key.
-	Warning string `json:"warning,omitempty"`
 }
 
 // EventTailReply is the reply of GET /events/tail. It has the events after the request's cursor, oldest first, and the cursor for the next
@@ -383,6 +381,8 @@ func BacklogStatuses(backlog []delivery.ModuleBacklog) []BacklogStatus {
 type EventChangeRequest struct {
 	Selection
 	All bool `json:"all,omitempty"`
+	// Accept lets a retry or a replay deliver overtaken events. It has IDs of events, names of subscribers, or "all".
+	Accept []string `json:"accept,omitempty"`
 }
 
 // EventChangeReply has the number of deliveries that were retried, dropped or replayed.
@@ -390,8 +390,6 @@ type EventChangeReply struct {
 	Count int `json:"count"`
 	// Replay is set if past events were sent again. It is an ID that all the new deliveries carry.
 	Replay string `json:"replay,omitempty"`
-	// Warning is set if a retried event comes after later events of its key.
-	Warning string `json:"warning,omitempty"`
 }
 
 // TimerList is the reply of GET /events/due.

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -184,21 +185,17 @@ func (a *Admin) Event(ctx context.Context, id string) (*model.Event, []model.Ent
 
 // Retry sends the matching deliveries again at once, and returns their number. It applies to deliveries that wait for a retry or are
 // parked as dead letters.
-func (a *Admin) Retry(ctx context.Context, f model.Filter) (int, error) {
-	return a.changeInEachOutbox(ctx, f, func(o *Outbox) (int, error) { return o.Retry(ctx, f) })
-}
-
-// Overtaken returns the matching parked deliveries whose event key has a later event that was handled. Retrying such a delivery acts on
-// an outdated event, and may, for example, charge for an order that was canceled.
-func (a *Admin) Overtaken(ctx context.Context, f model.Filter) (all []model.Entry, err error) {
-	for _, o := range a.outboxes {
-		some, err := listOvertaken(ctx, o, f)
-		if err != nil {
-			return nil, fmt.Errorf("look for later events of %s: %w", o.module, err)
-		}
-		all = append(all, some...)
-	}
-	return all, nil
+//
+// A parked delivery stays parked if its subscriber has handled a later event of the same key, or is handling one. Retry then retries the
+// others, and fails with Conflict "event_overtaken". accept overrules that; see [model.Accept].
+func (a *Admin) Retry(ctx context.Context, f model.Filter, accept ...string) (int, error) {
+	var overtaken []model.Overtaken
+	total, err := a.changeInEachOutbox(ctx, f, func(o *Outbox) (int, error) {
+		n, refused, err := o.retry(ctx, f, accept)
+		overtaken = append(overtaken, refused...)
+		return n, err
+	})
+	return total, cmp.Or(err, retryRefusal(overtaken, total))
 }
 
 // Cancel ends the contexts of an event's running jobs within seconds, on whichever node they run, and returns their number. A job that
@@ -222,7 +219,8 @@ func (a *Admin) Drop(ctx context.Context, f model.Filter) (int, error) {
 // id.
 //
 // It fails with Invalid if the filter names no subscriber, and with Conflict "replay_forbidden" if the subscriber is not Replayable.
-func (a *Admin) Replay(ctx context.Context, f model.Filter) (n int, replayID string, err error) {
+// If an outlet would get an overtaken event that it has never got, Replay sends nothing and fails like Retry, unless accept overrules that.
+func (a *Admin) Replay(ctx context.Context, f model.Filter, accept ...string) (n int, replayID string, err error) {
 	s, known := a.subscribers[f.Subscriber]
 	switch {
 	case f.Subscriber == "":
@@ -234,6 +232,11 @@ func (a *Admin) Replay(ctx context.Context, f model.Filter) (n int, replayID str
 			"subscriber %s forbids replays: its effects would happen again", f.Subscriber)
 	case f.Topic != "" && !slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == f.Topic }):
 		return 0, "", status.New(status.Invalid, "", "subscriber %s does not listen to topic %s", f.Subscriber, f.Topic)
+	}
+	for _, o := range a.outboxes {
+		if err := o.checkReplayOrder(ctx, f, accept); err != nil {
+			return 0, "", err
+		}
 	}
 	replayID = uuid.NewV7().String()
 	n, err = a.changeInEachOutbox(ctx, f, func(o *Outbox) (int, error) { return o.Replay(ctx, f.Subscriber, replayID, f) })

@@ -36,6 +36,8 @@ type Arrival struct {
 	New         bool
 }
 
+func (a *Arrival) storedKey() string { return a.Tenant.Key(tenancy.AsListed(a.Event.Key)) }
+
 // ArrivalLog is the part of a module's event log that stores messages from external systems.
 type ArrivalLog interface {
 	// Receive stores messages as events, in order and in one transaction, and skips duplicates. It records each message, so that it
@@ -63,7 +65,7 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 		if t == nil {
 			return fmt.Errorf("publish %q: module %s has no such topic", e.Topic, o.module)
 		}
-		e.Key = a.Tenant.Key(tenancy.AsListed(e.Key))
+		e.Key = a.storedKey()
 		e.Schema = t.info.Schema
 		e.Time = now
 		a.Subscribers = o.prepareDelivery(t, e)
@@ -90,8 +92,15 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 //
 // If fn returns false, the event goes to the subscriber. Otherwise fn's error is the result of the delivery. A [Permanent] error parks
 // the delivery again, and any other error postpones it.
-func (o *Outbox) InterceptDeliveries(fn func(context.Context, *model.Event) (intercepted bool, err error)) {
-	o.relay.SetInterceptor(fn)
+//
+// convert returns what fn would publish for a parked message, or nil. The outbox needs its key, to refuse the retry of an overtaken message.
+func (o *Outbox) InterceptDeliveries(fn func(context.Context, *model.Event) (intercepted bool, err error), convert func(*model.Event) *Arrival) {
+	o.relay.SetInterceptor(fn, func(parked *model.Event) string {
+		if a := convert(parked); a != nil {
+			return a.storedKey()
+		}
+		return ""
+	})
 }
 
 // InletCapacity returns how many more messages from external systems the outbox can accept now. backlogFraction is the fraction of

@@ -15,7 +15,7 @@ import (
 const runningJobsTimeout = time.Second
 
 // listDeliveries returns the matching deliveries of one log, together with what the log does not know: recent failures, which jobs are
-// running, and why the other deliveries wait.
+// running, why the other deliveries wait, and which parked ones are overtaken.
 func listDeliveries(ctx context.Context, o *Outbox, f model.Filter) ([]model.Entry, error) {
 	if f.State == model.Running {
 		return listRunning(ctx, o, f, model.JobRequest{})
@@ -27,6 +27,7 @@ func listDeliveries(ctx context.Context, o *Outbox, f model.Filter) ([]model.Ent
 	o.relay.AddUnsavedFailures(entries)
 	markRunningJobs(ctx, o, entries)
 	o.relay.ExplainWaits(ctx, entries)
+	o.relay.MarkOvertaken(ctx, entries)
 	return entries, nil
 }
 
@@ -94,23 +95,4 @@ func matchesEvent(f model.Filter, e *model.Event) bool {
 	isOnPage := f.Before == "" || e.ID < f.Before
 	isInPeriod := !e.Time.Before(f.Since) && (f.Until.IsZero() || e.Time.Before(f.Until))
 	return hasNames && isOnPage && isInPeriod
-}
-
-// listOvertaken is [Admin.Overtaken] for one log.
-func listOvertaken(ctx context.Context, o *Outbox, f model.Filter) ([]model.Entry, error) {
-	f.State = cmp.Or(f.State, model.Parked)
-	f.Limit = 0
-	if f.State != model.Parked {
-		return nil, nil
-	}
-	parked, err := o.ports.Admin.List(ctx, f)
-	if len(parked) == 0 {
-		return nil, err
-	}
-	keys := make([]string, len(parked))
-	for i, e := range parked {
-		keys[i] = e.Event.Key
-	}
-	last, err := o.ports.Jobs.LastHandled(ctx, keys, parked[len(parked)-1].Event.ID)
-	return slices.DeleteFunc(parked, func(e model.Entry) bool { return last[e.Event.Key] <= e.Event.ID }), err
 }

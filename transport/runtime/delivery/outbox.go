@@ -519,11 +519,16 @@ func (o *Outbox) Disk() DiskState {
 func (o *Outbox) RelayStates() []relay.RelayState { return o.relay.SubscriberStates() }
 
 // Retry sends the matching deliveries again at once, resets their attempt counts, and returns their number. It applies to deliveries
-// that wait for a retry or are parked as dead letters.
-func (o *Outbox) Retry(ctx context.Context, f model.Filter) (int, error) {
-	deliveries, err := o.ports.Admin.Retry(ctx, f)
+// that wait for a retry or are parked as dead letters. It refuses overtaken ones, as [Admin.Retry] describes.
+func (o *Outbox) Retry(ctx context.Context, f model.Filter, accept ...string) (int, error) {
+	n, refused, err := o.retry(ctx, f, accept)
+	return n, cmp.Or(err, retryRefusal(refused, n))
+}
+
+func (o *Outbox) retry(ctx context.Context, f model.Filter, accept model.Accept) (n int, refused []model.Overtaken, err error) {
+	deliveries, refused, err := o.ports.Admin.Retry(ctx, f, model.RetryRules{Accept: accept, FindOvertaken: o.relay.FindOvertaken})
 	o.relay.OnRetry(f.Subscriber, deliveries)
-	return len(deliveries), o.recountAfterCommand(ctx, "retry", err)
+	return len(deliveries), refused, o.recountAfterCommand(ctx, "retry", err)
 }
 
 // Drop permanently removes the matching unfinished deliveries, and returns their number.
@@ -535,12 +540,7 @@ func (o *Outbox) Drop(ctx context.Context, f model.Filter) (int, error) {
 
 // Replay creates a new delivery to one subscriber for each matching event in the log, and returns their number.
 func (o *Outbox) Replay(ctx context.Context, subscriber, replayID string, f model.Filter) (int, error) {
-	var topics []string
-	for _, name := range slices.Sorted(maps.Keys(o.topics)) {
-		if slices.Contains(o.topics[name].subscribers, subscriber) && (f.Topic == "" || f.Topic == name) {
-			topics = append(topics, name)
-		}
-	}
+	topics := o.topicsToReplay(subscriber, f)
 	if len(topics) == 0 {
 		return 0, nil
 	}
@@ -553,6 +553,26 @@ func (o *Outbox) Replay(ctx context.Context, subscriber, replayID string, f mode
 	}
 	n, err := o.ports.Admin.Replay(ctx, subscriber, replayID, topics, f, o.relay.Enqueue)
 	return n, o.recountAfterCommand(ctx, "replay", err)
+}
+
+func (o *Outbox) topicsToReplay(subscriber string, f model.Filter) (topics []string) {
+	for _, name := range slices.Sorted(maps.Keys(o.topics)) {
+		if slices.Contains(o.topics[name].subscribers, subscriber) && (f.Topic == "" || f.Topic == name) {
+			topics = append(topics, name)
+		}
+	}
+	return topics
+}
+
+// checkReplayOrder refuses a replay that would send an outlet an overtaken event for the first time. Any other subscriber has declared, by
+// being Replayable, that the order does not matter.
+func (o *Outbox) checkReplayOrder(ctx context.Context, f model.Filter, accept model.Accept) error {
+	topics := o.topicsToReplay(f.Subscriber, f)
+	if len(topics) == 0 || !o.relay.IsOutlet(f.Subscriber) || accept.AllowsAllOf(f.Subscriber) {
+		return nil
+	}
+	overtaken, err := o.ports.Admin.OvertakenInReplay(ctx, f.Subscriber, topics, f, accept)
+	return cmp.Or(err, replayRefusal(overtaken))
 }
 
 // recountAfterCommand counts the backlog again after an operator's command has changed deliveries. err is the command's result. If err

@@ -3,6 +3,7 @@ package data
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/transport/contract"
+	"holon/transport/runtime/delivery"
 )
 
 func newEventsRetryCommand(e program.CommandEnvironment) *cobra.Command {
@@ -24,12 +26,14 @@ func newEventsRetryCommand(e program.CommandEnvironment) *cobra.Command {
 		short: "retry failed deliveries now",
 		long: "retry attempts retrying or parked deliveries again now, and resets their attempt count. To repeat events that were delivered " +
 			"successfully, use holon events replay.\n\n" +
-			"It warns if later events with the same key have been handled meanwhile. `holon events show ID` says so beforehand.",
+			"It refuses a parked event that is overtaken: its subscriber has handled a later event with the same key, which the retry could " +
+			"undo. It then retries the other deliveries, and fails. Drop such an event, or name it in --accept.",
 		example:           "  holon events retry --subscriber user.orders --state parked\n  holon events retry 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
 		noMatchText:       "nothing to retry: no matching delivery is retrying or parked",
 		noMatchOutletText: "; if the outlet was pausing, it tries again now",
 		doneText:          "due at once",
 		everyReplica:      true, // each replica has its own backoff
+		takesAccept:       true,
 	})
 }
 
@@ -79,7 +83,7 @@ type retryOrDropCommandSpec struct {
 	// These texts report the result. doneText completes the sentence "N deliveries are ...". noMatchText is printed instead if no
 	// delivery matches. noMatchOutletText follows noMatchText if the subscriber forwards events to a broker or webhook.
 	noMatchText, noMatchOutletText, doneText string
-	everyReplica                             bool
+	everyReplica, takesAccept                bool
 }
 
 // newRetryOrDropCommand builds `holon events retry` or `holon events drop`. Both select deliveries by event IDs, by filters or with
@@ -114,7 +118,14 @@ func newRetryOrDropCommand(e program.CommandEnvironment, v retryOrDropCommandSpe
 	output.AddFlag(c)
 	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "tenant", "subscriber", "state", "since", "until")
 	c.Flags().BoolVar(&req.All, "all", false, "all undelivered events of the node's modules")
+	if v.takesAccept {
+		addAcceptFlag(c, &req)
+	}
 	return c
+}
+
+func addAcceptFlag(c *cobra.Command, req *admin.EventChangeRequest) {
+	c.Flags().StringSliceVar(&req.Accept, "accept", nil, "deliver these events although they are overtaken: a comma list of event IDs or subscribers, or all")
 }
 
 func (v retryOrDropCommandSpec) resultText(subscriber string, count int) string {
@@ -133,7 +144,8 @@ func newEventsReplayCommand(e program.CommandEnvironment) *cobra.Command {
 		Long: "replay delivers past events to one subscriber again, for example to rebuild its data. The subscriber handles every matching " +
 			"event once more, even if it has handled the event before. A second replay makes it handle them again.\n\n" +
 			"Only events that the log still keeps (delivery.keep) can be replayed. `holon describe` shows which subscribers allow replays; all " +
-			"outlets do. Replayed events appear in the backlog, but do not count towards delivery.max_backlog.",
+			"outlets do. Replayed events appear in the backlog, but do not count towards delivery.max_backlog.\n\n" +
+			"It refuses to send an outlet a dropped or missed event after a later event with the same key, unless --accept names it.",
 		Example: "  holon events replay --subscriber user.orders --since 2h\n  holon events replay --subscriber user.orders --all",
 		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -161,6 +173,7 @@ func newEventsReplayCommand(e program.CommandEnvironment) *cobra.Command {
 	output.AddFlag(c)
 	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "tenant", "subscriber", "since", "until")
 	c.Flags().BoolVar(&req.All, "all", false, "all events of the subscriber's topics that the log has")
+	addAcceptFlag(c, &req)
 	return c
 }
 
@@ -176,6 +189,8 @@ type eventChangeSender struct {
 	admin.EventChangeReply
 	// Missing describes the nodes and modules that the request has not reached.
 	Missing []string `json:"missing,omitempty"`
+	// refusals has the distinct errors about overtaken events. Such an error does not stop the other requests.
+	refusals []error
 }
 
 // send posts each request to the nodes that have matching events, and adds their replies to ch. After an error, ch holds the replies
@@ -193,17 +208,29 @@ func (ch *eventChangeSender) send(c *cobra.Command, e program.CommandEnvironment
 		}
 		for i, n := range nodes {
 			var r admin.EventChangeReply
-			if err := n.Post(ctx, ch.path, req, &r); err != nil {
+			if err := n.Post(ctx, ch.path, req, &r); err != nil && !ch.addRefusal(err) {
 				if i > 0 {
 					ch.Missing = append(ch.Missing, "the nodes "+strings.Join(cmdutil.NodeNames(nodes[i:]), ", ")+": repeat the command with --node for each")
 				}
 				return err
 			}
 			ch.Count, ch.Replay = ch.Count+r.Count, strings.Trim(ch.Replay+","+r.Replay, ",")
-			ch.Warning = strings.TrimSpace(ch.Warning + "\n" + r.Warning)
 		}
 	}
-	return nil
+	return errors.Join(ch.refusals...)
+}
+
+// addRefusal records err and returns true, if err says that a node has refused overtaken events.
+func (ch *eventChangeSender) addRefusal(err error) bool {
+	response, ok := errors.AsType[*admin.ResponseError](err)
+	if !ok || response.Code != delivery.ReasonOvertaken {
+		return false
+	}
+	_, detail, _ := strings.Cut(err.Error(), ": ") // without the node's name, because the replicas of a module refuse the same events
+	if !slices.ContainsFunc(ch.refusals, func(other error) bool { return strings.Contains(other.Error(), detail) }) {
+		ch.refusals = append(ch.refusals, err)
+	}
+	return true
 }
 
 // chooseNodes returns the nodes that store the events which s selects. If a module's events are on a node that the command cannot
@@ -295,16 +322,8 @@ func (ch *eventChangeSender) printResult(c *cobra.Command, output terminal.Outpu
 		return cmp.Or(terminal.PrintJSON(c, ch), sendErr)
 	}
 	_, err := fmt.Fprintln(c.OutOrStdout(), line)
-	printWarnings(c, ch.Warning)
 	for _, missing := range ch.Missing {
 		fmt.Fprintln(c.ErrOrStderr(), "!! not done for", terminal.Printable(missing))
 	}
 	return cmp.Or(err, sendErr)
-}
-
-// printWarnings prints each line of text as a warning.
-func printWarnings(c *cobra.Command, text string) {
-	for line := range strings.Lines(text) {
-		fmt.Fprintln(c.ErrOrStderr(), "!!", terminal.Printable(strings.TrimSpace(line)))
-	}
 }

@@ -40,7 +40,7 @@ func newEventsShowCommand(e program.CommandEnvironment) *cobra.Command {
 				}
 			}
 			var d, cause admin.EventDetails
-			if err := cmdutil.GetWithAdminToken(n, c, "/events/"+args[0]+"?warn", &d); err != nil {
+			if err := cmdutil.GetWithAdminToken(n, c, "/events/"+args[0], &d); err != nil {
 				return err
 			}
 			if output == "json" {
@@ -53,7 +53,6 @@ func newEventsShowCommand(e program.CommandEnvironment) *cobra.Command {
 			if e.HidePayloads {
 				d.DataWithheld, hint = "payloads are not shown to agents", "ask the user, if you need it"
 			}
-			defer printWarnings(c, d.Warning)
 			return writeEvent(d, c.OutOrStdout(), cause, hint, time.Now())
 		},
 	}

@@ -125,9 +125,9 @@ func reportUndeliveredEvents(ctx context.Context, nodes []admin.Client, r *Repor
 	}
 	if slices.ContainsFunc(backlog, func(b admin.NodeBacklog) bool { return b.Parked > 0 }) {
 		// Retry the events that the nodes have given up on (parked). With the short retry delays of this test, a brief outage is
-		// enough to park an event. Only an event that fails again shows a defect.
+		// enough to park an event. Only an event that fails again shows a defect, so overtaken events are retried too.
 		for _, n := range nodes {
-			if err := n.Post(ctx, "/events/retry", admin.EventChangeRequest{All: true}, &admin.EventChangeReply{}); err != nil {
+			if err := n.Post(ctx, "/events/retry", admin.EventChangeRequest{All: true, Accept: []string{"all"}}, &admin.EventChangeReply{}); err != nil {
 				return fmt.Errorf("retry the parked events of node %s: %w", n.Name, err)
 			}
 		}

@@ -12,7 +12,6 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
-	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
 )
@@ -51,9 +50,6 @@ func (h *EventHandler) showEvent(r *http.Request) (any, error) {
 	}
 	if out.DataWithheld = h.Auth.reasonToHidePayloads(r); out.DataWithheld == "" {
 		out.Data, out.Attributes = admin.PayloadJSON(e.Data), e.Attributes()
-	}
-	if r.URL.Query().Has("warn") { // on request only, because it may read much of the log
-		out.Warning = laterEventsWarning(r.Context(), h.EventAdmin(), model.Filter{ID: e.ID})
 	}
 	return out, nil
 }

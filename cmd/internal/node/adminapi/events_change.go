@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"time"
 
@@ -22,41 +21,13 @@ type EventChangeHandler struct {
 }
 
 func (h *EventChangeHandler) retryDeliveries(ctx context.Context, body []byte) (any, error) {
-	var warning string
-	reply, err := h.changeDeliveries(ctx, "retry", body, func(ctx context.Context, f model.Filter) (int, error) {
-		warning = laterEventsWarning(ctx, h.EventAdmin(), f)
-		return h.EventAdmin().Retry(ctx, f)
+	return h.changeDeliveries(ctx, "retry", body, func(ctx context.Context, f model.Filter, accept []string) (int, error) {
+		return h.EventAdmin().Retry(ctx, f, accept...)
 	})
-	reply.Warning = warning
-	return reply, err
-}
-
-// laterEventsTimeout limits the search for later events of a key, which reads the log from the parked event on.
-const laterEventsTimeout = 3 * time.Second
-
-// laterEventsWarning returns a warning if a retry of the matching parked deliveries comes after later events of their keys, or else "".
-func laterEventsWarning(ctx context.Context, a *delivery.Admin, f model.Filter) string {
-	ctx, cancel := context.WithTimeout(ctx, laterEventsTimeout)
-	defer cancel()
-	overtaken, err := a.Overtaken(ctx, f)
-	if err != nil {
-		return "later events of the same key may have been handled: " + err.Error()
-	} else if len(overtaken) == 0 {
-		return ""
-	}
-	which := "key " + tenancy.Quote(overtaken[0].Event.Key)
-	if len(overtaken) > 1 {
-		which += fmt.Sprintf(", and of the keys of %d more,", len(overtaken)-1)
-	}
-	command := "events ls --key KEY"
-	if _, tenant := tenancy.Split(overtaken[0].Event.Key); tenant.ID != "" {
-		command += " --tenant ID"
-	}
-	return "later events of " + which + " have been handled, so a retry may act on outdated facts: see " + command
 }
 
 func (h *EventChangeHandler) cancelJob(ctx context.Context, body []byte) (any, error) {
-	return h.changeDeliveries(ctx, "cancel", body, func(ctx context.Context, f model.Filter) (int, error) {
+	return h.changeDeliveries(ctx, "cancel", body, func(ctx context.Context, f model.Filter, _ []string) (int, error) {
 		if f.ID == "" || f != (model.Filter{ID: f.ID, Subscriber: f.Subscriber}) {
 			return 0, status.New(status.Invalid, "", "to cancel a job, give the id of its event, and no other filter than the subscriber")
 		}
@@ -65,12 +36,14 @@ func (h *EventChangeHandler) cancelJob(ctx context.Context, body []byte) (any, e
 }
 
 func (h *EventChangeHandler) dropDeliveries(ctx context.Context, body []byte) (any, error) {
-	return h.changeDeliveries(ctx, "drop", body, h.EventAdmin().Drop)
+	return h.changeDeliveries(ctx, "drop", body, func(ctx context.Context, f model.Filter, _ []string) (int, error) {
+		return h.EventAdmin().Drop(ctx, f)
+	})
 }
 
 // changeDeliveries retries, drops or cancels the deliveries that the body selects. action names the operation in errors and in the log.
 func (h *EventChangeHandler) changeDeliveries(
-	ctx context.Context, action string, body []byte, do func(context.Context, model.Filter) (int, error),
+	ctx context.Context, action string, body []byte, do func(ctx context.Context, f model.Filter, accept []string) (int, error),
 ) (none admin.EventChangeReply, _ error) {
 	req, f, err := parseEventChangeRequest(body)
 	if err != nil {
@@ -79,15 +52,14 @@ func (h *EventChangeHandler) changeDeliveries(
 	if !req.HasFilter() && !req.All {
 		return none, errFilterMissing(action)
 	}
-	n, err := do(ctx, f)
+	n, err := do(ctx, f, req.Accept)
 	if err == nil && n == 0 && f.ID != "" {
 		_, _, err = h.EventAdmin().Event(ctx, f.ID) // an unknown event ID is an error, unlike an event with nothing to change
 	}
-	if err != nil {
-		return none, err
+	if err == nil || n > 0 {
+		h.Log.Info("deliveries changed by an operator", "what", action, "filter", req.Query().Encode(), "accept", req.Accept, "deliveries", n)
 	}
-	h.Log.Info("deliveries changed by an operator", "what", action, "filter", req.Query().Encode(), "deliveries", n)
-	return admin.EventChangeReply{Count: n}, nil
+	return admin.EventChangeReply{Count: n}, err
 }
 
 func (h *EventChangeHandler) replayEvents(ctx context.Context, body []byte) (any, error) {
@@ -103,11 +75,11 @@ func (h *EventChangeHandler) replayEvents(ctx context.Context, body []byte) (any
 	if req.Subscriber != "" && !withoutSubscriber.HasFilter() && !req.All {
 		return nil, errFilterMissing("replay")
 	}
-	n, id, err := h.EventAdmin().Replay(ctx, f)
+	n, id, err := h.EventAdmin().Replay(ctx, f, req.Accept...)
 	if err != nil {
 		return nil, err
 	}
-	h.Log.Info("deliveries changed by an operator", "what", "replay", "filter", req.Query().Encode(), "deliveries", n, "replay", id)
+	h.Log.Info("deliveries changed by an operator", "what", "replay", "filter", req.Query().Encode(), "accept", req.Accept, "deliveries", n, "replay", id)
 	return admin.EventChangeReply{Count: n, Replay: id}, nil
 }
 

@@ -80,7 +80,7 @@ func TestRetriedChangeDoesNotUndoLaterOnes(t *testing.T) {
 	c.nodes[0].process.Stop()
 	c.program.Env = append(c.program.Env, "HOLON_INLETS_TAGS_MAX_BYTES=1MiB")
 	c.startNode(t, c.nodes[0])
-	require.Equal(t, 1, c.runEventsCommand(t, "retry", "--subscriber", "catalog.events", "--state", "parked").Count)
+	require.Equal(t, 1, c.runEventsCommand(t, "retry", "--subscriber", "catalog.events", "--state", "parked", "--accept", "all").Count)
 	c.awaitParked(t, "the change is out of order")
 	c.awaitRows(t, want)
 }

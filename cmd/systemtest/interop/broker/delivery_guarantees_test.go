@@ -148,7 +148,7 @@ func (l *brokerLink) checkPoisonEventIsParked(t *testing.T) {
 }
 
 func (l *brokerLink) checkRetry(t *testing.T) {
-	require.Equal(t, 1, l.runEventsCommand(t, "retry", "--subscriber", l.outlet, "--state", "parked").Count)
+	require.Equal(t, 1, l.runEventsCommand(t, "retry", "--subscriber", l.outlet, "--state", "parked", "--accept", l.outlet).Count)
 	l.awaitArrival(t, "large/", history{poisonKey: {2, 1}, droppedKey: {2}})
 	l.awaitNoOpenDeliveries(t)
 	require.Zero(t, l.runEventsCommand(t, "retry", "--subscriber", l.outlet).Count)

@@ -50,7 +50,7 @@ func (h *Hub) NewModuleInlets(p ModuleInletsParams) (*ModuleInlets, error) {
 	r := &ModuleInlets{params: p}
 	writers := make(writersByInlet)
 	if len(p.Topics) > 0 {
-		p.Outbox.InterceptDeliveries(writers.retryIfParked)
+		p.Outbox.InterceptDeliveries(writers.retryIfParked, writers.convertParked)
 	}
 	for _, in := range h.inlets {
 		if in.Module != r.ModuleName() {

@@ -69,6 +69,20 @@ func (writers writersByInlet) retryIfParked(ctx context.Context, e *model.Event)
 	}
 }
 
+// convertParked returns the event that retryIfParked would store for a parked message, or nil.
+func (writers writersByInlet) convertParked(e *model.Event) *delivery.Arrival {
+	inlet, m, err := decodeParkedMessage(e.Data)
+	w := writers[inlet]
+	if err != nil || w == nil {
+		return nil
+	}
+	a, err := w.converter.toArrival(m, w.Adapters, e.ID)
+	if err != nil {
+		return nil
+	}
+	return a
+}
+
 // convertBatch turns messages into events that are ready to be stored. It counts and omits the messages whose type the settings
 // ignore.
 func (w *messageWriter) convertBatch(batch []broker.Message) []*delivery.Arrival {
@@ -92,6 +106,7 @@ func (w *messageWriter) retryParked(ctx context.Context, parkedEventID string, m
 	case a == nil:
 		return nil
 	}
+	a.Event.Timer = parkedEventID
 	// The new event replaces the parked one, so it need not wait for the inlet's share of the backlog.
 	return w.writeTx(ctx, []*delivery.Arrival{a})
 }

@@ -17,6 +17,8 @@ import (
 
 // adminStore serves an operator's commands: it lists events, and retries, drops and replays deliveries.
 type adminStore struct {
+	laterEventFinder
+
 	db         *database
 	deliveries *deliveryWriter
 }
@@ -44,6 +46,10 @@ func (a *adminStore) List(ctx context.Context, f model.Filter) (entries []model.
 		}
 		return queryAll(ctx, q[selectEntries], scanEventAndDeliveryState, filterArgs(a.db, f, f.Limit-1)...)
 	})
+	for i, e := range entries {
+		entries[i].Reason = reasonForOperators(e.Reason)
+		entries[i].WasOvertaken = strings.HasPrefix(e.Reason, overtakenNote)
+	}
 	return entries, wrapError(err, "list events")
 }
 
@@ -266,13 +272,17 @@ var (
 			AND `+deliveryState+` <> $11 ORDER BY d.id LIMIT $12`,
 		`SELECT d.id FROM {deliveries} d WHERE d.id > $9 AND d.id <= $10 AND `+deliveryFilterPostgres+`
 			AND `+deliveryState+` <> $11 ORDER BY d.id LIMIT $12`)
-	// resetAttempts schedules the listed deliveries for an immediate retry. It skips a delivery that is no longer in the state $2,
-	// because the state may have changed since the ids were selected. insertDropped and deleteDropped make the same check.
+	selectParkedInList = logSQL.addPerEngine(
+		`SELECT id, event, subscriber, key, replay, attempts, due, reason, '' FROM {deliveries} WHERE `+idInListSQLite+` AND parked <> 0`,
+		`SELECT id, event, subscriber, key, replay, attempts, due, reason, '' FROM {deliveries} WHERE `+idInListPostgres+` AND parked <> 0`)
+	// resetAttempts schedules the listed deliveries for an immediate retry, and gives the parked ones the reason $3. It skips a delivery
+	// that is no longer in the state $2, because the state may have changed since the ids were selected. insertDropped and deleteDropped
+	// make the same check.
 	resetAttempts = logSQL.addPerEngine(
-		`UPDATE {deliveries} AS d SET attempts = 0, due = 0, parked = 0, reason = ''
+		`UPDATE {deliveries} AS d SET attempts = 0, due = 0, parked = 0, reason = CASE WHEN parked <> 0 THEN $3 ELSE '' END
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) AND `+deliveryState+` <> 'waiting'
 			RETURNING id, event, subscriber, key, replay, attempts, due, reason, coalesce((SELECT topic FROM {events} WHERE events.id = event), '')`,
-		`UPDATE {deliveries} AS d SET attempts = 0, due = 0, parked = 0, reason = ''
+		`UPDATE {deliveries} AS d SET attempts = 0, due = 0, parked = 0, reason = CASE WHEN parked <> 0 THEN $3 ELSE '' END
 			WHERE `+idInListPostgres+` AND ($2 = '' OR `+deliveryState+` = $2) AND `+deliveryState+` <> 'waiting'
 			RETURNING id, event, subscriber, key, replay, attempts, due, reason, `+topicOfDelivery)
 	insertDropped = logSQL.addPerEngine(
@@ -294,34 +304,69 @@ const (
 )
 
 // Retry schedules the matching failed deliveries for an immediate attempt, and resets their attempt counts. This includes parked
-// deliveries (dead letters). It returns the deliveries without their events. Retry commits in batches, so after an error it returns
-// the deliveries that were already changed.
-func (a *adminStore) Retry(ctx context.Context, f model.Filter) (retried []model.Delivery, err error) {
-	err = a.forEachBatch(ctx, f, model.Waiting, func(ctx context.Context, ids string) error {
-		var batch []model.Delivery
-		err := a.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
-			batch, err = queryAll(ctx, q[resetAttempts], scanDelivery, ids, string(f.State))
-			return errors.Join(err, a.deliveries.incrementChangeCounter(ctx, q))
-		})
-		if err == nil {
-			slices.SortFunc(batch, func(a, b model.Delivery) int { return cmp.Compare(a.ID, b.ID) })
-			retried = append(retried, batch...)
+// deliveries (dead letters), unless the rules find them to be overtaken. It returns the deliveries without their events. Retry commits in
+// batches, so after an error it returns the deliveries that were already changed.
+func (a *adminStore) Retry(ctx context.Context, f model.Filter, rules model.RetryRules) (retried []model.Delivery, refused []model.Overtaken, err error) {
+	err = a.forEachBatch(ctx, f, model.Waiting, func(ctx context.Context, ids []int64) error {
+		accepted, overtaken, err := a.applyRules(ctx, ids, rules)
+		if err != nil {
+			return err
 		}
+		refused = append(refused, overtaken...)
+		others := slices.DeleteFunc(slices.Clone(ids), func(id int64) bool {
+			return slices.Contains(accepted, id) || slices.ContainsFunc(overtaken, func(d model.Overtaken) bool { return d.ID == id })
+		})
+		batch, err := a.resetAttempts(ctx, f.State, map[string][]int64{model.ReasonAccepted: accepted, model.ReasonRetried: others})
+		retried = append(retried, batch...)
 		return err
 	})
 	if err == nil && len(retried) == 0 && a.db.onPostgres { // the delivering node must still end a pause of its relay
 		err = a.db.Write(ctx, a.deliveries.incrementChangeCounter)
 	}
-	return retried, wrapError(err, "retry deliveries")
+	return retried, refused, wrapError(err, "retry deliveries")
+}
+
+// applyRules returns the parked deliveries among ids that the rules accept in any order, and those that they refuse.
+func (a *adminStore) applyRules(ctx context.Context, ids []int64, rules model.RetryRules) (accepted []int64, refused []model.Overtaken, err error) {
+	parked, err := queryRowsReadOnly(ctx, a.db, selectParkedInList, scanDelivery, jsonArray(ids))
+	for _, d := range parked {
+		if rules.Accept.Allows(d) {
+			accepted = append(accepted, d.ID)
+		}
+	}
+	if err == nil && rules.FindOvertaken != nil {
+		refused, err = rules.FindOvertaken(ctx, slices.DeleteFunc(parked, rules.Accept.Allows))
+	}
+	return accepted, refused, err
+}
+
+// resetAttempts makes deliveries due in one transaction, and returns them in order.
+func (a *adminStore) resetAttempts(ctx context.Context, state model.State, idsByReason map[string][]int64) (reset []model.Delivery, err error) {
+	err = a.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
+		reset = nil
+		for reason, ids := range idsByReason {
+			some, err := queryAll(ctx, q[resetAttempts], scanDelivery, jsonArray(ids), string(state), reason)
+			if err != nil {
+				return err
+			}
+			reset = append(reset, some...)
+		}
+		return a.deliveries.incrementChangeCounter(ctx, q)
+	})
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(reset, func(a, b model.Delivery) int { return cmp.Compare(a.ID, b.ID) })
+	return reset, nil
 }
 
 // Drop permanently removes the unfinished deliveries that match f, including dead letters, and returns their ids. It commits in
 // batches, so after an error it returns the ids that were already removed.
 func (a *adminStore) Drop(ctx context.Context, f model.Filter) (dropped []int64, err error) {
-	err = a.forEachBatch(ctx, f, "", func(ctx context.Context, ids string) error {
+	err = a.forEachBatch(ctx, f, "", func(ctx context.Context, ids []int64) error {
 		var batch []int64
 		err := a.db.Write(write.MarkFreeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
-			if batch, err = dropDeliveries(ctx, q, ids, f.State); err != nil {
+			if batch, err = dropDeliveries(ctx, q, jsonArray(ids), f.State); err != nil {
 				return err
 			}
 			return a.deliveries.incrementChangeCounter(ctx, q)
@@ -345,9 +390,9 @@ func dropDeliveries(ctx context.Context, q preparedStatements, idsJSON string, s
 	return dropped, err
 }
 
-// forEachBatch calls fn for each batch of deliveries that match f and are not in skipState. fn gets their ids as a JSON array.
+// forEachBatch calls fn for each batch of deliveries that match f and are not in skipState. fn gets their ids.
 // Deliveries that are added after the start are ignored, so the loop ends however fast they arrive.
-func (a *adminStore) forEachBatch(ctx context.Context, f model.Filter, skipState model.State, fn func(ctx context.Context, idsJSON string) error) error {
+func (a *adminStore) forEachBatch(ctx context.Context, f model.Filter, skipState model.State, fn func(ctx context.Context, ids []int64) error) error {
 	f.Before = ""
 	last, err := queryValueReadOnly[int64](ctx, a.db, selectLastDelivery)
 	if err != nil {
@@ -360,7 +405,7 @@ func (a *adminStore) forEachBatch(ctx context.Context, f model.Filter, skipState
 			return err
 		}
 		batchCtx, cancel := context.WithTimeout(ctx, changeTimeout)
-		err = fn(batchCtx, jsonArray(ids))
+		err = fn(batchCtx, ids)
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 			return errWritesBlocked
@@ -393,21 +438,9 @@ var (
 func (a *adminStore) Replay(
 	ctx context.Context, subscriber, replayID string, topics []string, f model.Filter, committed func([]model.Delivery),
 ) (created int, err error) {
-	last, err := queryValueReadOnly[string](ctx, a.db, selectLastEvent)
+	query, args, err := a.replayQuery(ctx, topics, f)
 	if err != nil {
 		return 0, fmt.Errorf("replay events: %w", err)
-	}
-	if end := last + successorSuffix; f.Before == "" || f.Before > end {
-		f.Before = end
-	}
-	args := filterArgs(a.db, f, joinAndEncloseInCommas(topics...), changeBatchSize)
-	byKey, err := withReadStatements(ctx, a.db, func(ctx context.Context, q preparedStatements) (bool, error) { return usesKeyIndex(ctx, a.db, q, f) })
-	if err != nil {
-		return 0, fmt.Errorf("replay events: %w", err)
-	}
-	query := selectEventsToReplay
-	if byKey {
-		query = selectEventsOfKeyToReplay
 	}
 	for {
 		batch, err := a.replayBatch(ctx, subscriber, replayID, query, args, committed)
@@ -419,6 +452,44 @@ func (a *adminStore) Replay(
 	}
 }
 
+// replayQuery returns the query for the first batch of a replay's events. Its first parameter is the lowest id.
+func (a *adminStore) replayQuery(ctx context.Context, topics []string, f model.Filter) (query *perEngineSQL, args []any, err error) {
+	last, err := queryValueReadOnly[string](ctx, a.db, selectLastEvent)
+	if err != nil {
+		return nil, nil, err
+	}
+	if end := last + successorSuffix; f.Before == "" || f.Before > end {
+		f.Before = end
+	}
+	byKey, err := withReadStatements(ctx, a.db, func(ctx context.Context, q preparedStatements) (bool, error) { return usesKeyIndex(ctx, a.db, q, f) })
+	query = selectEventsToReplay
+	if byKey {
+		query = selectEventsOfKeyToReplay
+	}
+	return query, filterArgs(a.db, f, joinAndEncloseInCommas(topics...), changeBatchSize), err
+}
+
+func scanEventToReplay(r rowScanner, d *model.Delivery) error {
+	return r.Scan(&d.EventID, &d.Key, &d.Topic)
+}
+
+// OvertakenInReplay returns the events that Replay would send for the first time, and after a later event of their key. It leaves out those
+// that accept allows, and stops after the first batch that has any.
+func (a *adminStore) OvertakenInReplay(
+	ctx context.Context, subscriber string, topics []string, f model.Filter, accept model.Accept,
+) (found []model.Overtaken, err error) {
+	query, args, err := a.replayQuery(ctx, topics, f)
+	for err == nil && len(found) == 0 {
+		var batch []model.Delivery
+		if batch, err = queryRowsReadOnly(ctx, a.db, query, scanEventToReplay, args...); len(batch) == 0 {
+			break
+		}
+		args[0] = batch[len(batch)-1].EventID + successorSuffix
+		found, err = a.overtakenAmong(ctx, subscriber, slices.DeleteFunc(batch, accept.Allows))
+	}
+	return found, wrapError(err, "check the order of a replay")
+}
+
 // replayBatch creates new deliveries for one batch of past events, and returns them after the commit. query selects the
 // events, and args are its parameters.
 func (a *adminStore) replayBatch(
@@ -426,8 +497,7 @@ func (a *adminStore) replayBatch(
 ) (batch []model.Delivery, err error) {
 	a.deliveries.retentionMu.Lock()
 	defer a.deliveries.retentionMu.Unlock()
-	scan := func(r rowScanner, d *model.Delivery) error { return r.Scan(&d.EventID, &d.Key, &d.Topic) }
-	batch, err = queryRowsReadOnly(ctx, a.db, query, scan, args...)
+	batch, err = queryRowsReadOnly(ctx, a.db, query, scanEventToReplay, args...)
 	if err != nil || len(batch) == 0 {
 		return nil, err
 	}

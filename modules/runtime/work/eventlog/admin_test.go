@@ -41,7 +41,7 @@ func TestRetry(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			m := logWithFailures(t)
-			revived, err := m.Retry(t.Context(), row.filter)
+			revived, err := m.retry(t, row.filter)
 			require.NoError(t, err)
 			require.Equal(t, row.want, ids(revived))
 			fresh := map[int64]model.Delivery{}
@@ -94,7 +94,7 @@ func TestChangesAreBatched(t *testing.T) {
 		const many = 2*eventlog.ChangeBatchSize + 7
 		committed := m.fill(t, t.Context(), many, mailer)
 		m.saveOutcomes(t, t.Context(), model.Parked, ids(committed)...)
-		revived, err := m.Retry(t.Context(), model.Filter{})
+		revived, err := m.retry(t, model.Filter{})
 		require.NoError(t, err)
 		require.Equal(t, ids(committed), ids(revived))
 		dropped, err := m.Drop(t.Context(), model.Filter{})
@@ -112,7 +112,7 @@ func TestChangeThatFailsHalfway(t *testing.T) {
 		require.NoError(t, m.exec(t.Context(), `CREATE TRIGGER no`+event+` BEFORE `+event+` ON deliveries WHEN old.id = 501
 			BEGIN SELECT raise(ABORT, 'no'); END`))
 	}
-	revived, err := m.Retry(t.Context(), model.Filter{})
+	revived, err := m.retry(t, model.Filter{})
 	require.ErrorContains(t, err, "retry deliveries: ")
 	require.Len(t, revived, eventlog.ChangeBatchSize, "the relay must know of those")
 	require.Len(t, m.open(t, t.Context()), eventlog.ChangeBatchSize)

@@ -261,7 +261,7 @@ func TestClosedDatabase(t *testing.T) {
 	require.ErrorContains(t, err, "read the end of the event log: ")
 	_, err = m.Event(ctx, "x")
 	require.ErrorContains(t, err, "read event: ")
-	_, err = m.Retry(ctx, model.Filter{})
+	_, _, err = m.Retry(ctx, model.Filter{}, model.RetryRules{})
 	require.ErrorContains(t, err, "retry deliveries: ")
 	_, err = m.Drop(ctx, model.Filter{})
 	require.ErrorContains(t, err, "drop deliveries: ")

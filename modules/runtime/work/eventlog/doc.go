@@ -13,7 +13,8 @@
 //   - stagingStore (staging.go) has the events that wait to enter the log on PostgreSQL.
 //   - deliveryPoller (poller.go) has the leases of the relays on PostgreSQL, and reads the deliveries of their shards.
 //     standbyConfirmer (standby.go) holds them back until a synchronous standby has them.
-//   - adminStore (admin.go, filter.go) serves an operator's commands.
+//   - adminStore (admin.go, filter.go) serves an operator's commands. laterEventFinder (overtaking.go) finds the events that
+//     have overtaken a parked one.
 //   - catchUpStore (catchup.go) creates the deliveries that a new subscriber has missed.
 //   - reconcileStore (reconcile.go) compares and corrects a log and an inbox after a restore.
 //

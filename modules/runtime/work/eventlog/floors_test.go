@@ -70,7 +70,7 @@ func TestParkedWorkBelowTheFloor(t *testing.T) {
 	}
 	requireBacklog(0, 4)
 
-	_, err := a.Retry(ctx, model.Filter{ID: all[0].EventID})
+	_, _, err := a.Retry(ctx, model.Filter{ID: all[0].EventID}, model.RetryRules{})
 	require.NoError(t, err)
 	requireBacklog(1, 3)
 	a.saveOutcomes(t, ctx, model.Parked, all[0].ID)

@@ -172,13 +172,16 @@ var operations = []operation{
 		require.Empty(l.t, l.list(l.t, ctx, model.Filter{State: model.Parked, Topic: paid}))
 	}},
 	{name: "find what has overtaken parked work", reads: wholeQueue, run: func(ctx context.Context, l *agedLog) {
-		last, err := l.ports.Jobs.LastHandled(ctx, []string{rareKey}, l.idAt(1))
+		later, err := l.ports.Admin.LaterEvents(ctx, mailer, []model.Delivery{{EventID: l.idAt(1), Key: rareKey}})
 		require.NoError(l.t, err)
-		require.NotEmpty(l.t, last[rareKey])
+		require.NotEmpty(l.t, later[0].Handled)
+		l.need(l.ports.Admin.LaterArrival(ctx, l.idAt(1), rareKey))
+		l.need(l.ports.Admin.OvertakenInReplay(ctx, counter, []string{created}, model.Filter{Key: rareKey}, nil))
 	}},
 	{name: "retry and drop", reads: wholeQueue, run: func(ctx context.Context, l *agedLog) {
 		one := model.Filter{ID: l.last[0].EventID, State: model.Parked}
-		l.need(l.ports.Admin.Retry(ctx, one))
+		_, _, err := l.ports.Admin.Retry(ctx, one, model.RetryRules{})
+		require.NoError(l.t, err)
 		l.need(l.ports.Admin.Drop(ctx, model.Filter{ID: one.ID}))
 		l.need(l.ports.Log.Backlog(ctx))
 	}},

@@ -125,37 +125,10 @@ func (s *jobStore) FailJob(ctx context.Context, subscriber, event, failure strin
 	return jobs, err
 }
 
-// lastHandledSQL returns a query for the newest event of each key that has fewer deliveries left than subscribers. candidates selects the
-// columns id, key and subscribers.
-func lastHandledSQL(candidates string) string {
-	return `SELECT key, max(id) FROM (` + candidates + `) AS e
-		LEFT JOIN (SELECT event, count(*) AS n FROM {deliveries} WHERE replay = '' GROUP BY event) AS d ON d.event = id
-		WHERE subscribers <> '' AND coalesce(n, 0) <= length(subscribers) - length(replace(subscribers, ',', '')) GROUP BY key`
-}
-
 var (
-	// selectLastHandled searches the events after $1 whose keys are in the JSON array $2.
-	selectLastHandled = logSQL.addPerEngine(
-		lastHandledSQL(`SELECT e.id, e.key, subscribers FROM json_each($2) CROSS JOIN {holon_event_keys} CROSS JOIN {events} e ON e.id = event
-				WHERE plain_key = `+plainKeySQLite("value")+` AND event > $1 AND e.key = value
-			UNION ALL SELECT id, key, subscribers FROM {events} WHERE id > max($1, `+firstUnindexedID+`) AND key IN (SELECT value FROM json_each($2))`),
-		lastHandledSQL(`SELECT id, key, subscribers FROM {events}
-			WHERE `+plainKeyPostgres("key")+` = ANY (ARRAY(SELECT `+plainKeyPostgres("value")+` FROM json_array_elements_text($2::json) AS value))
-				AND id > (SELECT $1::text) AND key IN (SELECT json_array_elements_text($2::json))`))
 	shortenTimers  = logSQL.addForBothEngines(`UPDATE {timers} SET due = due - $1`)
 	shortenRetries = logSQL.addForBothEngines(`UPDATE {deliveries} SET due = due - $1 WHERE due > $1`)
 )
-
-// LastHandled returns, for each of the keys, the id of its newest event after the given one that any subscriber has handled.
-func (s *jobStore) LastHandled(ctx context.Context, keys []string, after string) (map[string]string, error) {
-	scan := func(r rowScanner, e *model.Event) error { return r.Scan(&e.Key, &e.ID) }
-	found, err := queryRowsReadOnly(ctx, s.db, selectLastHandled, scan, after, jsonArray(keys))
-	last := make(map[string]string, len(found))
-	for _, e := range found {
-		last[e.Key] = e.ID
-	}
-	return last, err
-}
 
 // ShortenWaits makes all timers and retries due earlier.
 func (s *jobStore) ShortenWaits(ctx context.Context, by time.Duration) error {

@@ -59,7 +59,7 @@ func New(db *moduledb.DB) *Log {
 	l := &Log{
 		db: d, ids: ids, deliveries: deliveries,
 		events:    &eventStore{db: d, ids: ids, deliveries: deliveries, counter: counter, retention: retention},
-		admin:     &adminStore{db: d, deliveries: deliveries},
+		admin:     &adminStore{laterEventFinder: laterEventFinder{d}, db: d, deliveries: deliveries},
 		poller:    &deliveryPoller{db: d, horizon: horizon, counter: counter, staged: staged, foundStaged: foundStaged},
 		catchUp:   &catchUpStore{db: d, deliveries: deliveries},
 		reconcile: &reconcileStore{db: d, deliveries: deliveries, storeID: db.StoreID},

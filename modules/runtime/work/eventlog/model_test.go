@@ -170,7 +170,7 @@ func (m *logModel) retry(r *rapid.T, ctx context.Context, log module) {
 			want = append(want, m.ids[i])
 		}
 	}
-	revived, err := log.Retry(ctx, f)
+	revived, _, err := log.Retry(ctx, f, model.RetryRules{})
 	require.NoError(r, err)
 	require.Equal(r, want, ids(revived))
 }

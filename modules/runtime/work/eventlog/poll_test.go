@@ -175,7 +175,7 @@ func TestRetryOnAnotherNode(t *testing.T) {
 	startOutbox(t, openShared(t, p).Ports(), side, contract.Subscriber{Name: counter})
 	m.publish(t, t.Context(), order(created, 1), counter)
 	require.Eventually(t, func() bool { return side.count() == 1 }, 15*time.Second, 5*time.Millisecond)
-	_, err := m.Retry(t.Context(), model.Filter{State: model.Parked})
+	_, err := m.retry(t, model.Filter{State: model.Parked})
 	require.NoError(t, err)
 	m.publish(t, t.Context(), order(created, 2), counter)
 	require.Eventually(t, func() bool { return side.count() == 3 }, 15*time.Second, 5*time.Millisecond)

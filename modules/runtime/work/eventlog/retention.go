@@ -85,6 +85,9 @@ func (r *eventRetention) selectExpired(ctx context.Context, cutoff time.Time, li
 		return nil, err
 	}
 	ids, err := queryRowsReadOnly(ctx, r.db, selectOldEvents, scanValue[string], upTo, max(limit, maxSelected))
+	if len(ids) > 0 {
+		err = laterEventFinder{r.db}.noteOvertaken(ctx, ids[len(ids)-1])
+	}
 	n := min(limit, len(ids))
 	if len(ids)-n >= minSelected {
 		r.selected = ids[n:]

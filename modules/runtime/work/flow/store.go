@@ -47,6 +47,9 @@ type Wake struct {
 	Key string `json:"key"`
 }
 
+// IsTrigger implements model.Trigger: the job reads the present state of the run.
+func (Wake) IsTrigger() {}
+
 // Topic returns the topic of a flow's job.
 func Topic(flow string) contract.Topic[Wake] {
 	return contract.Topic[Wake]{Name: flow, Schema: 1, Key: func(w Wake) string { return w.Key }}

@@ -30,6 +30,9 @@ type TenantRun struct {
 	Schedule string `json:"schedule"`
 }
 
+// IsTrigger implements model.Trigger: a late job is only one more run.
+func (TenantRun) IsTrigger() {}
+
 // TenantTopic returns the topic of a module's TenantRun events.
 func TenantTopic(module string) contract.Topic[TenantRun] {
 	return contract.Topic[TenantRun]{Name: module + ".tenant_schedules", Schema: 1, Key: func(r TenantRun) string { return r.Schedule }}

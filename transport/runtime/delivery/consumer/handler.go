@@ -162,7 +162,7 @@ func (h *subscriberHandler) respondToJobRequest(ctx context.Context, req model.J
 
 // respondToReconcileRequest answers a publishing node that checks or repairs this subscriber after a restore from a backup.
 func (h *subscriberHandler) respondToReconcileRequest(ctx context.Context, responder *reconcile.Responder, req model.ReconcileRequest) (model.ReconcileResponse, error) {
-	if responder == nil {
+	if responder == nil && len(req.Events) == 0 {
 		return model.ReconcileResponse{}, nil
 	}
 	ctx, end, err := h.beginRequest(ctx)
@@ -170,7 +170,20 @@ func (h *subscriberHandler) respondToReconcileRequest(ctx context.Context, respo
 		return model.ReconcileResponse{}, err
 	}
 	defer end()
+	if responder == nil {
+		return h.listHandled(ctx, req.Events)
+	}
 	return responder.Respond(ctx, req)
+}
+
+// listHandled tells a publishing node which of some events this subscriber has handled.
+func (h *subscriberHandler) listHandled(ctx context.Context, events []string) (model.ReconcileResponse, error) {
+	missed, err := h.cfg.Ports.Reconcile.Missed(ctx, h.subscriber.Name, events)
+	if err != nil {
+		return model.ReconcileResponse{}, err
+	}
+	handled := slices.DeleteFunc(slices.Clone(events), func(id string) bool { return slices.Contains(missed, id) })
+	return model.ReconcileResponse{Handled: handled}, nil
 }
 
 // beginRequest registers a publishing node's request. If the consumer stops meanwhile, it cancels the returned context and waits for the

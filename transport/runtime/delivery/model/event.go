@@ -6,6 +6,7 @@
 //   - store.go has [Ports], the interfaces of a module's database, with their arguments and results.
 //   - publisher.go has [Publisher], the port to subscribers, and [Verdict], which says what a failure means for a delivery.
 //   - successors.go has [Successors], with which several events of one key share a message.
+//   - overtaking.go has the rules that keep a retried event from arriving after a later one.
 //   - history.go has [History], which knows about the program's other releases.
 //   - jobs.go has [JobPort], which stores the claims of running jobs, and [JobRequest], which lists or cancels them.
 //   - staging.go has [StagingPort], which holds the events that wait to enter the log.
@@ -51,8 +52,8 @@ type Event struct {
 	// message, and may have a second line that [Event.Attributes] reads. It is empty for any other event. The publisher's
 	// context values follow in a third line, if it has any.
 	Cause string `json:"cause,omitempty"`
-	// Timer is the id of the timer or the staged row that this event comes from, or empty. If a restore from a backup brings that back,
-	// the second event has the same id here.
+	// Timer is the id of the timer, the staged row or the parked message that this event comes from, or empty. If that yields a second
+	// event, as after a restore from a backup, it has the same id here.
 	Timer string `json:"-"`
 	// Data is the payload in JSON.
 	Data []byte `json:"-"`

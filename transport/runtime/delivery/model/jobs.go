@@ -16,10 +16,8 @@ type JobPort interface {
 	// FailJob stores a failure in the claim of an event's running job, and returns that job if there is one.
 	FailJob(ctx context.Context, subscriber, event, failure string) ([]RunningJob, error)
 
-	// These methods use the publisher's event log:
+	// This method uses the publisher's event log:
 
-	// LastHandled returns, for each of the keys, the id of its newest event after the given one that any subscriber has handled.
-	LastHandled(ctx context.Context, keys []string, after string) (map[string]string, error)
 	// ShortenWaits makes all timers and retries due earlier. It is for tests.
 	ShortenWaits(ctx context.Context, by time.Duration) error
 }

@@ -49,7 +49,8 @@ type ReconcileRequest struct {
 	// Gaps are ranges of event ids in which the publisher's log has no events. The subscriber responds with the keys of any events
 	// that it has handled in these ranges.
 	Gaps []Gap `cbor:"3,keyasint,omitempty"`
-	// Events lists event ids. The subscriber responds with the ids among them that it has not handled.
+	// Events lists event ids. The subscriber responds with the ids among them that it has not handled. A subscriber without a
+	// Forget handler responds with the others instead, in ReconcileResponse.Handled.
 	Events []string `cbor:"4,keyasint,omitempty"`
 	// HandledAfter, if set, makes the subscriber list the ids of the events that it has handled after this event id.
 	HandledAfter *string `cbor:"6,keyasint,omitempty"`

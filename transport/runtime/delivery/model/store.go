@@ -78,8 +78,15 @@ type AdminPort interface {
 	// Event returns an event with its payload, or nil if the log has none with this id.
 	Event(ctx context.Context, id string) (*Event, error)
 	// Retry makes the matching retrying and parked deliveries due at once, resets their attempts, and returns them without their
-	// events.
-	Retry(ctx context.Context, f Filter) ([]Delivery, error)
+	// events. It leaves those parked that the rules find to be overtaken.
+	Retry(ctx context.Context, f Filter, rules RetryRules) (retried []Delivery, refused []Overtaken, err error)
+	// LaterEvents returns what follows each of a subscriber's deliveries. It uses their fields EventID, Key and Reason.
+	LaterEvents(ctx context.Context, subscriber string, deliveries []Delivery) ([]LaterEvents, error)
+	// LaterArrival returns the id of an event with the given key that has arrived after a parked message of an inlet, or ExpiredEvent, or "".
+	LaterArrival(ctx context.Context, parkedEventID, key string) (string, error)
+	// OvertakenInReplay returns some of the events that Replay would send for the first time, and after a later event of their key. It
+	// leaves out those that accept allows.
+	OvertakenInReplay(ctx context.Context, subscriber string, topics []string, f Filter, accept Accept) ([]Overtaken, error)
 	// Drop permanently removes the matching waiting, retrying and parked deliveries, and returns their ids.
 	Drop(ctx context.Context, f Filter) ([]int64, error)
 	// Replay sends past events to one subscriber again. It creates a new delivery for each matching event of the topics, oldest first,
@@ -291,6 +298,8 @@ type Entry struct {
 	Attempts   int
 	Due        time.Time
 	Reason     string
+	// WasOvertaken is true if the log has noted that a later event has overtaken this parked delivery. It notes that before it deletes events.
+	WasOvertaken bool
 }
 
 // Effect is one call of an event handler. It runs in the same transaction that writes its Receipt, which records the event as handled.

@@ -30,6 +30,12 @@
 // inserting them. The cost is that this callback delays the responses to later writes, and must never block. The cursorReader reads the log
 // only after a start, after the queue was full, and for a periodic check.
 //
+// # Retries of parked events
+//
+// A parked delivery frees its key, so later events can overtake it. An operator's retry refuses such a delivery (overtaking.go). Any other
+// goes back before the later deliveries of its key. One of these may be on its way at that moment, so the retry leaves a reason in the
+// delivery, for which the sender checks once more: in the log, in the unsaved results, and in the subscriber's receipts and claims.
+//
 // # Several nodes on PostgreSQL
 //
 // Several nodes publish into one log, so the relay reads the deliveries from the table, and a commit only wakes this node's relay.

@@ -38,6 +38,9 @@ type queuedDelivery struct {
 	// time of that write.
 	savedReason   string
 	reasonSavedAt time.Time
+	// retryReason is the reason that an operator's retry has left in the log, until the sender has checked that no later event has gone
+	// first. Only the holder of the delivery in flight changes it.
+	retryReason string
 	// probesGroup is true while the delivery is the first of a batch that tests whether the subscriber is available again. probesSubqueue is
 	// the same for a test of its tenant.
 	probesGroup, probesSubqueue bool
@@ -143,7 +146,7 @@ func (q *keyQueues) acceptedOthersSincePostponing(d *queuedDelivery) bool {
 	return !d.postponedAt.IsZero() && q.availabilityOf(d).acceptedAt.After(d.postponedAt)
 }
 
-// add appends a delivery to the queue of its key.
+// add adds a delivery to the queue of its key. That is at the end, unless the delivery was parked.
 func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	if delivery.Event != nil {
 		if q.loadedEvents >= q.loadedLimit || len(delivery.Event.Data) > maxLoadedPayload {
@@ -158,23 +161,41 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	}
 	delivery.Key = tenancy.Repair(delivery.Key) // a new event must not overtake one that release 0.6 has stored
 	d := &queuedDelivery{Delivery: delivery, subqueue: group.subqueueOf(q.tenantOf(delivery.Key)), snoozed: model.PauseOf(&delivery) > 0}
+	if model.IsRetryReason(d.Reason) {
+		d.retryReason = d.Reason
+	}
 	// Only the log needs these texts, which would cost memory.
 	d.Topic = ""
 	d.Reason = ""
 	d.subqueue.resize(1)
 	q.size++
-	q.byKey[delivery.Key] = append(q.byKey[delivery.Key], d)
-	if len(q.byKey[delivery.Key]) == 1 {
-		q.scheduleFrontDelivery(d)
+	q.insertInOrder(d)
+	head := q.byKey[delivery.Key][0]
+	if head == d {
 		return d
 	}
-	head := q.byKey[delivery.Key][0]
 	head.hasNews = true
 	if head.waitsAside && !head.isInFlight {
 		q.unschedule(head)
 		q.requeue(head, time.Time{})
 	}
 	return d
+}
+
+// insertInOrder puts a delivery before those of its key with higher ids, but behind one that is in flight. It schedules a new head.
+func (q *keyQueues) insertInOrder(d *queuedDelivery) {
+	queue := q.byKey[d.Key]
+	i := len(queue)
+	for i > 0 && queue[i-1].ID > d.ID && !queue[i-1].isInFlight {
+		i--
+	}
+	if i == 0 && len(queue) > 0 {
+		q.unschedule(queue[0])
+	}
+	q.byKey[d.Key] = slices.Insert(queue, i, d)
+	if i == 0 {
+		q.scheduleFrontDelivery(d)
+	}
 }
 
 // maxAsideGroups limits the services that back off separately. Any further ones share a group.
@@ -258,7 +279,7 @@ func (q *keyQueues) successorsOf(head *queuedDelivery, limit int) (successors []
 	}
 	limit = min(limit, cmp.Or(head.successorLimit, limit))
 	for _, d := range q.byKey[head.Key][1:] {
-		isRetry := head.Attempts+d.Attempts > 0 || !d.Due.IsZero()
+		isRetry := head.Attempts+d.Attempts > 0 || !d.Due.IsZero() || d.retryReason != ""
 		if len(successors) == limit || d.needsOwnMessage || isRetry {
 			break
 		}
@@ -285,7 +306,7 @@ func (q *keyQueues) removeSuccessors(head *queuedDelivery, successors []*queuedD
 }
 
 // requeue schedules a delivery that was in flight to be sent again at the time due. If the delivery was dropped meanwhile, requeue
-// removes it instead. News of its key ends a wait aside.
+// removes it instead. News of its key ends a wait aside. Earlier deliveries that an operator has retried meanwhile go first.
 func (q *keyQueues) requeue(d *queuedDelivery, due time.Time) {
 	if d.removed {
 		q.removeFinished(d)
@@ -298,7 +319,11 @@ func (q *keyQueues) requeue(d *queuedDelivery, due time.Time) {
 		due = time.Time{}
 	}
 	d.Due, q.hasOutdated = due, q.hasOutdated || d.outdated
-	q.scheduleFrontDelivery(d)
+	queue := q.byKey[d.Key]
+	for i := 1; i < len(queue) && queue[i].ID < d.ID; i++ {
+		queue[i-1], queue[i] = queue[i], d
+	}
+	q.scheduleFrontDelivery(queue[0])
 }
 
 // resetAttempts applies an operator's retry command to the deliveries whose ids are in retried. It resets their attempt counts, and

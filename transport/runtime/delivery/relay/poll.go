@@ -388,7 +388,7 @@ func (r *pollReader) reloadQueue() {
 	r.queue.wakeDeliveryLoop()
 }
 
-func (r *pollReader) onRetry(map[int64]bool) {
+func (r *pollReader) onRetry([]model.Delivery, *resultWriter) {
 	r.reloadQueue()
 	r.queue.retryNow()
 }

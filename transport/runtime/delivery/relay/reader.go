@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 	"uuid"
@@ -31,8 +32,8 @@ type reader interface {
 	// subscriber had missed, because that can change the ids of queued deliveries.
 	reloadQueue()
 	// onRetry and onDrop tell the reader about an operator's command. The command has reset (onRetry) or removed (onDrop) these
-	// deliveries in the log.
-	onRetry(ids map[int64]bool)
+	// deliveries in the log. results has the outcomes that the log lacks.
+	onRetry(retried []model.Delivery, results *resultWriter)
 	onDrop(ids map[int64]bool)
 	// onResultSaved is called when the log has recorded that a delivery succeeded or became a dead letter.
 	onResultSaved(key deliveryKey)
@@ -273,24 +274,45 @@ func (r *cursorReader) recheckLog() {
 
 // onRetry applies an operator's retry command. Queued deliveries become due at once. For the others, such as dead letters, the reader
 // goes back in the log to read them again. All backoff pauses end too, because the operator expects the deliveries to succeed now.
-func (r *cursorReader) onRetry(ids map[int64]bool) {
+func (r *cursorReader) onRetry(retried []model.Delivery, results *resultWriter) {
 	q := r.queue
 	q.mu.Lock()
 	r.generation++
 	q.lastRetryCommand = uuid.NewV7().String()
+	ids := make(map[int64]bool)
+	for _, d := range retried {
+		ids[d.ID] = true
+	}
 	queued := q.keys.resetAttempts(ids)
 	q.readBackoff.skipPause()
 	if q.anyGroupBacksOff() {
 		q.skipGroupPauses()
 		q.keys.retryPostponed()
 	}
-	for id := range ids {
-		if !queued[id] {
-			r.rewind(id-1, queued)
+	skipped := results.unsavedParked(r.subscriber) // the log has them as open, but their keys have moved on
+	maps.Copy(skipped, queued)
+	for _, d := range retried {
+		if queued[d.ID] {
+			continue
 		}
+		if model.IsRetryReason(d.Reason) {
+			skipped[d.ID] = r.enqueueIfAhead(d)
+		}
+		r.rewind(d.ID-1, skipped)
 	}
 	q.mu.Unlock()
 	q.wakeDeliveryLoop()
+}
+
+// enqueueIfAhead queues a delivery that was parked, if later deliveries of its key are queued. They could be sent before the next read of
+// the log. It reports whether it has queued the delivery. The caller holds queue.mu.
+func (r *cursorReader) enqueueIfAhead(d model.Delivery) bool {
+	queued := r.queue.keys.byKey[d.Key]
+	isAhead := len(queued) > 0 && d.ID < max(queued[0].ID, queued[len(queued)-1].ID)
+	if isAhead {
+		r.enqueue(d)
+	}
+	return isAhead
 }
 
 // rewind makes the reader read the log again from an id on, and also all that it has left there. The caller holds queue.mu.

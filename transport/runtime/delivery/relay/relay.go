@@ -37,8 +37,10 @@ type Config struct {
 	Publisher model.Publisher
 	// Interceptor may take the place of the subscriber for some events, and then returns true. It may be nil.
 	Interceptor func(context.Context, *model.Event) (intercepted bool, err error)
-	Settings    model.Settings
-	Log         *slog.Logger
+	// KeyOfParkedMessage returns the stored key that a retry would give to an inlet's bad message, or "" if the retry would fail. It may be nil.
+	KeyOfParkedMessage func(*model.Event) string
+	Settings           model.Settings
+	Log                *slog.Logger
 	// Metrics returns the metrics of a subscriber.
 	Metrics func(subscriber string) Metrics
 
@@ -89,9 +91,10 @@ func New(cfg Config) *Relay {
 	return r
 }
 
-// SetInterceptor sets Config.Interceptor. It must be called before Run.
-func (r *Relay) SetInterceptor(fn func(context.Context, *model.Event) (bool, error)) {
+// SetInterceptor sets Config.Interceptor and Config.KeyOfParkedMessage. It must be called before Run.
+func (r *Relay) SetInterceptor(fn func(context.Context, *model.Event) (bool, error), keyOfParkedMessage func(*model.Event) string) {
 	r.cfg.Interceptor = fn
+	r.cfg.KeyOfParkedMessage = keyOfParkedMessage
 }
 
 // addSubscriber creates the queue, the reader, the sender and the delivery loop for one subscriber.
@@ -223,17 +226,11 @@ func (r *Relay) RetryNow(matches func(subscriber string) bool) {
 // OnRetry updates the in-memory queues after an operator's retry command has reset these deliveries in the log. subscriber is empty if
 // the command applied to all subscribers.
 func (r *Relay) OnRetry(subscriber string, deliveries []model.Delivery) {
+	retried := model.BySubscriber(deliveries)
 	for name, s := range r.subscribers {
-		if subscriber != "" && subscriber != name {
-			continue
+		if subscriber == "" || subscriber == name {
+			s.reader.onRetry(retried[name], r.results)
 		}
-		ids := make(map[int64]bool)
-		for _, d := range deliveries {
-			if d.Subscriber == name {
-				ids[d.ID] = true
-			}
-		}
-		s.reader.onRetry(ids)
 	}
 }
 

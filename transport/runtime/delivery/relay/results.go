@@ -221,12 +221,12 @@ func (r *resultRecorder) clearPause(d *queuedDelivery) {
 }
 
 // saveReason writes why a delivery waits, and counts no failed attempt. It updates a reason of the same kind at most once per
-// model.LogInterval, because each error may differ by a port or a request id.
+// model.LogInterval, because each error may differ by a port or a request id. It never replaces a retryReason.
 func (r *resultRecorder) saveReason(d *queuedDelivery, reason string) {
 	r.queue.mu.Lock()
 	attempts := d.Attempts
 	isOtherKind := isPauseReason(reason) != isPauseReason(d.savedReason)
-	changed := d.savedReason != reason && (isOtherKind || time.Since(d.reasonSavedAt) >= model.LogInterval)
+	changed := d.retryReason == "" && d.savedReason != reason && (isOtherKind || time.Since(d.reasonSavedAt) >= model.LogInterval)
 	if changed {
 		d.savedReason, d.reasonSavedAt = reason, time.Now()
 	}
@@ -241,7 +241,7 @@ func (r *resultRecorder) queueOutcomeForSaving(d *queuedDelivery, outcome model.
 	outcome.ID = d.ID
 	outcome.Epoch = d.revision.Epoch
 	d.savedDue = outcome.Due
-	r.results.add(unsavedResult{Outcome: outcome, event: d.EventID, recorder: r})
+	r.results.add(unsavedResult{Outcome: outcome, event: d.EventID, key: d.Key, recorder: r})
 }
 
 // onFinalResultSaved is called when the log has recorded that a delivery succeeded or became a dead letter.
@@ -260,8 +260,8 @@ func (r *resultRecorder) adjustBacklogEstimate(delta int) {
 // unsavedResult is the outcome of a delivery attempt that has not been written to the log yet.
 type unsavedResult struct {
 	model.Outcome
-	event    string
-	recorder *resultRecorder
+	event, key string
+	recorder   *resultRecorder
 }
 
 // resultWriter collects the results of deliveries to all subscribers, and saves them in the log in batches. If a crash loses a result,
@@ -357,6 +357,32 @@ func (w *resultWriter) countUnsaved() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.pending)
+}
+
+// lastUnsavedSuccesses returns the id of the last event of each key that a subscriber has handled, although the log may not say so yet.
+func (w *resultWriter) lastUnsavedSuccesses(subscriber string) map[string]string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	last := make(map[string]string)
+	for _, r := range w.pending {
+		if r.State == model.Delivered && r.recorder.subscriber == subscriber {
+			last[r.key] = max(last[r.key], r.event)
+		}
+	}
+	return last
+}
+
+// unsavedParked returns the ids of a subscriber's deliveries that are parked, although the log may not say so yet.
+func (w *resultWriter) unsavedParked(subscriber string) map[int64]bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	ids := make(map[int64]bool)
+	for _, r := range w.pending {
+		if r.State == model.Parked && r.recorder.subscriber == subscriber {
+			ids[r.ID] = true
+		}
+	}
+	return ids
 }
 
 // backpressureDelay returns for how long the relay should send nothing because too many results are unsaved, or 0.

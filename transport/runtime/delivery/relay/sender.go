@@ -140,12 +140,13 @@ func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 func (s *sender) waitForNextJobPoll(ctx context.Context, running []*queuedDelivery) []*queuedDelivery {
 	s.queue.wakeDeliveryLoop() // the response may have ended a backoff, or unblocked other keys
 	_ = wake.Sleep(ctx, jobs.PollInterval)
-	s.queue.mu.Lock()
-	defer s.queue.mu.Unlock()
 	return slices.DeleteFunc(running, func(d *queuedDelivery) bool {
-		abandoned := ctx.Err() != nil || d.removed || d.outdated
+		s.queue.mu.Lock()
+		isRemoved, isOutdated := d.removed, d.outdated
+		s.queue.mu.Unlock()
+		abandoned := ctx.Err() != nil || isRemoved || isOutdated && !s.isAwaitedByRetry(ctx, d)
 		if abandoned {
-			s.queue.keys.requeue(d, time.Time{})
+			s.queue.requeue(d, func() time.Time { return time.Time{} })
 		}
 		return abandoned
 	})
@@ -248,13 +249,18 @@ func (s *sender) recordResponses(ctx context.Context, a publishAttempt) (running
 
 // buildMessages converts a batch into watermill messages, and records the included deliveries and events in a.sent and a.events.
 //
-// A delivery becomes a dead letter instead if its event is no longer in the log, or if an operator has listed the event in
-// Settings.Park. If the events cannot be read, the whole batch returns to the queue.
+// A delivery becomes a dead letter instead if its event is no longer in the log, if it is overtaken, or if an operator has listed the event
+// in Settings.Park. If the events cannot be read, the whole batch returns to the queue.
 func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *publishAttempt) []*message.Message {
 	events, err := s.loadEvents(ctx, batch)
 	s.loadOutage.RecordResult(context.Background(), "could not read events", err) //nolint:contextcheck // the end of ctx is a failure too
 	if err != nil {
 		s.backOff(ctx, batch, "unreachable", fmt.Errorf("could not read events: %w", err), false)
+		return nil
+	}
+	refusals, err := s.checkRetried(ctx, batch)
+	if err != nil {
+		s.backOff(ctx, batch, "unreachable", fmt.Errorf("could not check the order of retried events: %w", err), false)
 		return nil
 	}
 	messages := make([]*message.Message, 0, len(batch))
@@ -265,6 +271,8 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 			s.recorder.recordFailure(d, model.NewRefusedError(model.VerdictPermanent, "the event is no longer in the log"))
 		case slices.Contains(s.cfg.Settings.Park, e.ID):
 			s.recorder.recordFailure(d, model.NewRefusedError(model.VerdictPermanent, "the setting delivery.park names the event"))
+		case refusals[d] != nil:
+			s.recorder.recordFailure(d, refusals[d])
 		case s.intercept(ctx, d, e):
 		default:
 			messages, a.sent, a.events = append(messages, s.publisher.newMessage(ctx, e, d.Replay)), append(a.sent, d), append(a.events, e)

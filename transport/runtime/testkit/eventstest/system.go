@@ -393,9 +393,9 @@ func (s lockedPorts) ForgetReceipts(ctx context.Context, before time.Time, limit
 	return s.InboxPort.ForgetReceipts(ctx, before, limit)
 }
 
-func (s lockedPorts) Retry(ctx context.Context, f model.Filter) ([]model.Delivery, error) {
+func (s lockedPorts) Retry(ctx context.Context, f model.Filter, rules model.RetryRules) ([]model.Delivery, []model.Overtaken, error) {
 	defer s.lock()()
-	return s.AdminPort.Retry(ctx, f)
+	return s.AdminPort.Retry(ctx, f, rules)
 }
 
 func (s lockedPorts) Drop(ctx context.Context, f model.Filter) ([]int64, error) {

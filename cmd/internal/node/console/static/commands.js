@@ -28,7 +28,7 @@ const withoutDataDir = /^(openapi|new|get|demo|chaos|man|version|completion|help
 /** The commands that are meant for this node, if they name no other. */
 const forOwnNode = /^(console|registry release)\b/
 /** The commands that the node suggests in its hints. */
-const suggested = /^(console|members|describe|move|restart|events (ls|due|replay)|flows ls|schedules (ls|run))\b/
+const suggested = /^(console|members|describe|move|restart|events (ls|due|retry|replay)|flows ls|schedules (ls|run))\b/
 const placeholder = / (DIR|NAME|ADDRESS|EMAIL|LOGFILE)( |$)/
 const nodeFlag = / --node ([\w.-]+)( |$)/
 /** A relative data dir in a command of the node is the node's own. */

@@ -102,8 +102,8 @@ function subscribers(backlog, parked, outlets, place, then, scope, isPartial) {
 /** @param {Record<string, string>} filter @param {Place} there */
 const retry = (filter, n, there, then, isPartial = false) => act({
   label: `Retry ${n === 1 ? 'it' : n.toLocaleString('en')}`, title: html`Retry ${isPartial ? 'at least ' : ''}${many(n, 'delivery', 'deliveries')}?${tenantLabel(filter)}`,
-  about: 'They are tried at once. What fails again is parked again. Later events of their keys may have been handled meanwhile.', path: desk(there.node, '/events/retry'), body: filter, command: `holon events retry${flags(filter)}${there.flag}`, then,
-  done: r => r.count ? `${many(r.count, 'delivery is', 'deliveries are')} due at once.${r.warning ? ` Warning: ${r.warning}` : ''}` : 'There was nothing left to retry.',
+  about: 'They are tried at once. What fails again is parked again. An event that a later one of its key has overtaken stays parked.', path: desk(there.node, '/events/retry'), body: filter, command: `holon events retry${flags(filter)}${there.flag}`, then,
+  done: r => r.count ? `${many(r.count, 'delivery is', 'deliveries are')} due at once.` : 'There was nothing left to retry.',
 })
 
 /** @param {Record<string, string>} filter @param {Place} there */
