@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -151,7 +152,7 @@ var exportedAttributes = [...]string{
 
 // toCloudEvent converts a message of the relay to a CloudEvent.
 func toCloudEvent(m *message.Message, source string) broker.Event {
-	attributes := make(map[string]string, len(exportedAttributes)+2)
+	attributes := make(map[string]string, len(exportedAttributes)+3)
 	for _, name := range exportedAttributes {
 		value := m.Metadata[name]
 		if name == "cause" { // only the part for operators leaves the program
@@ -161,8 +162,14 @@ func toCloudEvent(m *message.Message, source string) broker.Event {
 			attributes[name] = value
 		}
 	}
-	attributes["subject"] = tenancy.PlainKey(attributes["subject"])
-	attributes["source"], attributes["partitionkey"] = source, attributes["subject"]
+	key, tenant := tenancy.Split(attributes["subject"])
+	attributes["source"] = source
+	attributes["subject"] = key
+	attributes["partitionkey"] = key
+	if tenant.ID != "" { // a broker that compacts by key would otherwise let one tenant's event replace another's
+		attributes["tenant"] = tenant.ID
+		attributes["partitionkey"] = url.PathEscape(tenant.ID) + "/" + key
+	}
 	return broker.Event{Attributes: attributes, Data: m.Payload}
 }
 
