@@ -85,7 +85,7 @@ func TestHandlerThatNeverReturns(t *testing.T) {
 		require.ErrorContains(t, dropErr, "the module's database has taken no write for 45s")
 		require.Len(t, h.logs.of(overrunMessage), 1)
 
-		_, err := h.shop.Retry(t.Context(), model.Filter{}) // a killed process saves no results
+		_, _, err := h.shop.Retry(t.Context(), model.Filter{}, model.RetryRules{}) // a killed process saves no results
 		require.NoError(t, err)
 		h.settings.Park = []string{entries[0].Event.ID}
 		h.outbox, err = delivery.NewOutbox(h.outboxParams())

@@ -40,7 +40,7 @@ var Statements = map[string]*perEngineSQL{
 	"newest": selectNewestEvent, "taken": selectMatchingIDs, "revived": resetAttempts, "dropped": deleteDropped,
 	"replayed": selectEventsToReplay, "old events": selectOldEvents, "delete events": deleteEvents,
 	"events ahead": selectFutureEvents, "receipts ahead": selectFutureReceipts,
-	"old receipts": selectOldReceipts, "delete receipts": deleteReceipts, "oldest": selectOldestDeliveries,
+	"old receipts": selectOldReceipts, "delete receipts": deleteReceipts,
 	"dropped of page": selectPageDrops, "replayed dropped": deleteReplayedDrops, "forget dropped": deleteExpiredDrops,
 }
 

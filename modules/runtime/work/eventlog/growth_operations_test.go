@@ -276,6 +276,14 @@ var operations = []operation{
 		l.need(l.ports.Inbox.ForgetReceipts(ctx, l.timeAt(l.rows/2+510), 100))
 	}},
 	{
+		name: "a cleanup notes overtaken work", reads: wholeQueue,
+		prepare: func(ctx context.Context, l *agedLog) {
+			publishAndPark(ctx, l)
+			l.exec(`UPDATE deliveries SET event = '0' WHERE event = '` + l.last[0].EventID + `'`)
+		},
+		run: func(ctx context.Context, l *agedLog) { l.need(l.ports.Log.Forget(ctx, l.began.Add(-time.Second), 1)) },
+	},
+	{
 		name: "search for a busy key before its index is built", reads: wholeQueue, onlyOnServer: true,
 		prepare: func(_ context.Context, l *agedLog) {
 			l.exec(`UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'holon_events_by_key'::regclass`)

@@ -33,10 +33,11 @@ func (m module) publishWithKey(t *testing.T, key, subscriber string, state model
 
 func TestOnlyAHandledEventOfTheSameKeyAndSubscriberOvertakes(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
-		key := tenancy.Tenant{Name: "tenant", ID: "a"}.Key("7")
+		keyOf := func(tenant string) string { return "7" + tenancy.Separator + tenant + tenancy.Separator + "tenant" }
+		key := keyOf("a")
 		m.publishWithKey(t, key, mailer, model.Delivered)
 		parked := []model.Delivery{m.publishWithKey(t, key, mailer, model.Parked)}
-		m.publishWithKey(t, tenancy.Tenant{Name: "tenant", ID: "b"}.Key("7"), mailer, model.Delivered)
+		m.publishWithKey(t, keyOf("b"), mailer, model.Delivered)
 		m.publishWithKey(t, key, counter, model.Delivered)
 		m.publishWithKey(t, key, mailer, model.Parked)
 		m.publishWithKey(t, key, mailer, model.Dropped)
