@@ -77,6 +77,8 @@ func (o *orderedFixture) retryUnseen(t *testing.T, accept ...string) {
 	require.NoError(t, err)
 	require.Len(t, retried, 1)
 	o.restartOutbox(t)
+	_, err = o.outbox.Retry(t.Context(), model.Filter{State: model.Parked}) // begins a new round, as the command does
+	require.NoError(t, err)
 }
 
 func (o *orderedFixture) restartOutbox(t *testing.T) {
