@@ -114,16 +114,17 @@ func newRetryOrDropCommand(e program.CommandEnvironment, v retryOrDropCommandSpe
 			return change.printResult(c, output, v.resultText(req.Subscriber, change.Count), err)
 		},
 	}
+	if v.takesAccept {
+		addAcceptFlag(c, &req)
+	}
 	finder.AddFlags(c)
 	output.AddFlag(c)
 	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "tenant", "subscriber", "state", "since", "until")
 	c.Flags().BoolVar(&req.All, "all", false, "all undelivered events of the node's modules")
-	if v.takesAccept {
-		addAcceptFlag(c, &req)
-	}
 	return c
 }
 
+// addAcceptFlag must precede NodeFinder.AddFlags, which would add the hidden flag of the setting accept instead.
 func addAcceptFlag(c *cobra.Command, req *admin.EventChangeRequest) {
 	c.Flags().StringSliceVar(&req.Accept, "accept", nil, "deliver these events although they are overtaken: a comma list of event IDs or subscribers, or all")
 }
@@ -169,11 +170,11 @@ func newEventsReplayCommand(e program.CommandEnvironment) *cobra.Command {
 			return change.printResult(c, output, line, err)
 		},
 	}
+	addAcceptFlag(c, &req)
 	finder.AddFlags(c)
 	output.AddFlag(c)
 	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "tenant", "subscriber", "since", "until")
 	c.Flags().BoolVar(&req.All, "all", false, "all events of the subscriber's topics that the log has")
-	addAcceptFlag(c, &req)
 	return c
 }
 
