@@ -68,8 +68,8 @@ func SharedTables(names ...string) Option {
 }
 
 // TenantOf names the tenant of each event that would have none. The topic is an [Inbound] topic of the module, or a topic that the module
-// subscribes to, and whose own module has [SharedByTenants]. v is the value of [Tenant]. An event for which tenant returns the empty string
-// is parked.
+// subscribes to or watches, and whose own module has [SharedByTenants]. v is the value of [Tenant]. An event for which tenant returns the
+// empty string is parked, and watchers miss it.
 //
 // Without the part, the handlers must set a tenant themselves. A [Signal] cannot, so an inbound one is parked, and the start refuses one
 // from a shared module.

@@ -238,6 +238,11 @@ func (p *nodeComponents) newMoveHandler() (*adminapi.MoveHandler, error) {
 	}
 	params.NodeSettings["backup.to"] = s.Config.Backup.To
 	params.NodeSettings["smtp.addr"] = s.SMTP.Addr
+	for _, m := range s.Program.Modules {
+		if m.MaySendMail() {
+			params.MailModules = append(params.MailModules, m.Name)
+		}
+	}
 	if err := g.Metrics.Register(params.Tracker); err != nil {
 		return nil, fmt.Errorf("register metrics of moves: %w", err)
 	}

@@ -145,6 +145,7 @@ func newWatchHub(p Placement, d *dispatch.Dispatcher, o optionalNodeServices, lo
 			if len(w.Topics) > 0 {
 				w.Tenant = tenantOf(p.All, m.Name)
 				w.SharedTopics = sharedTopics(p.All)
+				w.TenantReaders = tenantReaders(p.All, m)
 				params.Declarations = append(params.Declarations, w.Declaration)
 			}
 		}

@@ -3,10 +3,12 @@ package kernel
 import (
 	"cmp"
 	"log/slog"
+	"slices"
 
 	"go.uber.org/fx"
 
 	"holon/modules/mail"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/mailer"
 )
 
@@ -15,6 +17,12 @@ type optionalMailbox struct {
 	fx.In
 
 	Mailbox *mailer.Mailbox `optional:"true"`
+}
+
+// MaySendMail reports whether the module's implementation takes the node's mail client, or has options of fx that might.
+func (m Module) MaySendMail() bool {
+	usage := wiring.InspectOptions(m.Implementation)
+	return usage.HasRaw || slices.Contains(usage.Takes, wiring.KeyOf[mail.Sender]()) || slices.Contains(usage.Takes, wiring.KeyOf[*mailer.Client]())
 }
 
 // newMailClient returns the node's mail client.

@@ -45,6 +45,17 @@ func tenantRule(all []Module, m Module, topic contract.TopicInfo) (rule consumer
 	return rule, rule.IsForAll || !m.Tenants.IsShared
 }
 
+// tenantReaders returns the functions of modules.TenantOf in m for the topics of shared modules, by topic.
+func tenantReaders(all []Module, m Module) map[string]func(context.Context, *model.Event) (tenancy.Tenant, error) {
+	readers := make(map[string]func(context.Context, *model.Event) (tenancy.Tenant, error))
+	for _, t := range m.Tenants.OfEvents {
+		if t.Read != nil && slices.Contains(sharedTopics(all), t.Topic) {
+			readers[t.Topic] = t.Read
+		}
+	}
+	return readers
+}
+
 // topicsWithoutTenant returns the topics whose handlers in m get neither a tenant nor all.
 func topicsWithoutTenant(all []Module, m Module) (topics []string) {
 	for topic, rule := range tenantRules(all, m) {
@@ -62,6 +73,7 @@ func validateEventTenants(all []Module, m Module) error {
 		isRepeated := slices.Contains(seen, t.Topic)
 		seen = append(seen, t.Topic)
 		isInbound := hasTopic(m.Inbound, t.Topic)
+		watchesShared := hasTopic(slices.Concat(m.Watches, m.RouteWatches), t.Topic) && slices.Contains(sharedTopics(all), t.Topic)
 		switch {
 		case isRepeated:
 			return fmt.Errorf("module %q names the tenant of %s twice: keep one modules.TenantOf or modules.TenantOfPublisher", m.Name, t.Topic)
@@ -70,9 +82,9 @@ func validateEventTenants(all []Module, m Module) error {
 				m.Name, t.Topic)
 		case t.Read != nil && isInbound && m.Tenants.IsShared:
 			return fmt.Errorf("module %q has SharedByTenants, so its Inbound topics have no tenant: remove modules.TenantOf for %s", m.Name, t.Topic)
-		case t.Read != nil && !isInbound && !subscribesToShared(all, m, t.Topic):
+		case t.Read != nil && !isInbound && !watchesShared && !subscribesToShared(all, m, t.Topic):
 			return fmt.Errorf("module %q takes modules.TenantOf for each of its Inbound topics, and for a shared module's topic that it "+
-				"subscribes to: remove it for %s", m.Name, t.Topic)
+				"subscribes to or watches: remove it for %s", m.Name, t.Topic)
 		}
 	}
 	return nil

@@ -96,6 +96,24 @@ func TestFeedShowsEventsWithoutTenantOnlyFromSharedModules(t *testing.T) {
 	require.Equal(t, "price", got.Number)
 }
 
+func TestFeedShowsASharedModulesEventToTheTenantThatItNames(t *testing.T) {
+	t.Parallel()
+	charged := topicOf("plans.charged")
+	plans := modules.New(contract.Contract{Module: "plans", Major: 1, Topics: []contract.AnyTopic{charged}}, modules.SharedByTenants(),
+		modules.Inbound(charged), modules.Database(fstest.MapFS{}))
+	var feed *events.Feed[invoice]
+	screen := modules.New(contract.Contract{Module: "screen", Major: 1}, modules.Feed(charged),
+		modules.TenantOf(charged, tenant, func(i invoice) string { return i.Payer }), fx.Invoke(func(f *events.Feed[invoice]) { feed = f }))
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{plans, screen})
+	nextOfA, stopA := iter.Pull(feed.Follow(as(t, "a")))
+	defer stopA()
+
+	n.Feed(t, charged, "1", invoice{Number: "of b", Payer: "b"})
+	n.Feed(t, charged, "2", invoice{Number: "of a", Payer: "a"})
+	got, _ := nextOfA()
+	require.Equal(t, "of a", got.Number)
+}
+
 func TestContradictoryDeclarations(t *testing.T) {
 	t.Parallel()
 	byPayer := func(i invoice) string { return i.Payer }

@@ -12,6 +12,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
 )

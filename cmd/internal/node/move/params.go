@@ -31,7 +31,9 @@ type Params struct {
 	HasOnDemandBackup func() bool
 	// NodeSettings holds the node's settings that affect the backup, the events and the mails of every module.
 	NodeSettings map[string]string
-	Timing       Timing
+	// MailModules names the modules that may send mail.
+	MailModules []string
+	Timing      Timing
 }
 
 // Modules lets a move start, stop and remove this node's modules, and announce that to the cluster. [LocalModules] implements it.

@@ -27,7 +27,10 @@ const (
 func describeModule(p *Params, module string) (offer admin.MoveOffer, err error) {
 	offer = admin.MoveOffer{
 		Module: module, From: p.Node.Name, Release: p.Node.Version, Engine: engineNone,
-		Settings: p.Modules.ModuleSettings(module), NodeSettings: p.NodeSettings, BackedUp: p.HasOnDemandBackup(),
+		Settings: p.Modules.ModuleSettings(module), NodeSettings: maps.Clone(p.NodeSettings), BackedUp: p.HasOnDemandBackup(),
+	}
+	if !slices.Contains(p.MailModules, module) {
+		delete(offer.NodeSettings, "smtp.addr")
 	}
 	db := p.Modules.Store(module)
 	if db == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/calls/dispatch"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/balance"
@@ -31,6 +32,8 @@ type Declaration struct {
 	Tenant tenancy.Name
 	// SharedTopics names the topics whose modules have no tenants, in a program with tenants.
 	SharedTopics []string
+	// TenantReaders has the functions of modules.TenantOf for those topics, by topic.
+	TenantReaders map[string]func(context.Context, *model.Event) (tenancy.Tenant, error)
 }
 
 // rpcMethodName returns the name of the RPC method by which other nodes send events to this module's instances. The "#" prevents
@@ -43,10 +46,25 @@ func (d Declaration) hasTopic(name string) bool {
 
 // ownerOf returns the tenant whose watchers miss something if e is lost.
 func (d Declaration) ownerOf(e *model.Event) tenancy.Tenant {
-	if d.Tenant == "" {
+	if d.Tenant == "" || d.TenantReaders[e.Topic] != nil {
 		return everyone
 	}
 	return d.ownerIn(model.EnvelopeOf(e).Values)
+}
+
+// withNamedTenant returns e, or a copy with the tenant that its payload names, if the module reads that.
+func (d Declaration) withNamedTenant(ctx context.Context, e *model.Event) (*model.Event, error) {
+	if e == nil || d.TenantReaders[e.Topic] == nil {
+		return e, nil
+	}
+	tenant, err := d.TenantReaders[e.Topic](ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	withoutTenant := callctx.WithEncodedValues(ctx, d.Tenant.RemoveFrom(model.EnvelopeOf(e).Values))
+	named := *e
+	model.SetEncodedValuesOfEvent(&named, callctx.EncodedValuesOf(tenant.With(withoutTenant)))
+	return &named, nil
 }
 
 // ownerIn returns the one tenant in encoded context values, or else everyone.

@@ -180,7 +180,7 @@ func (r *Receiver) callWatchers(ctx context.Context, topic string, e *model.Even
 	}
 	allSucceeded = true
 	for _, w := range r.watchersByTopic[topic] {
-		if err := callWatcher(ctx, w, e); err != nil {
+		if err := r.callWatcher(ctx, w, e); err != nil {
 			allSucceeded = false
 			r.failureLog.Do(func() {
 				r.watcher.hub.Log.ErrorContext(ctx, "a watcher failed", "watcher", r.watcher.Name, "topic", topic, "err", err)
@@ -191,11 +191,15 @@ func (r *Receiver) callWatchers(ctx context.Context, topic string, e *model.Even
 }
 
 // callWatcher passes an event to one handler function, and converts a panic to an error.
-func callWatcher(ctx context.Context, w delivery.Watcher, e *model.Event) (err error) {
+func (r *Receiver) callWatcher(ctx context.Context, w delivery.Watcher, e *model.Event) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
 		}
 	}()
-	return w.Call(ctx, e)
+	named, err := r.watcher.withNamedTenant(ctx, e)
+	if err != nil {
+		return err
+	}
+	return w.Call(ctx, named)
 }
