@@ -112,7 +112,7 @@ func TestBadMessagesAreParked(t *testing.T) {
 
 		// Without a change of the program, a retry helps only the message that lacks an id. A later message of its key has overtaken that.
 		retried, err := n.host.Events().Retry(t.Context(), model.Filter{State: model.Parked})
-		require.ErrorContains(t, err, `(key "ada", for `+ledgerSubscriber.Name+") is overtaken")
+		require.ErrorContains(t, err, ledgerSubscriber.Name+") is overtaken by event")
 		require.Equal(t, len(bad)-1, retried)
 		n.awaitDeliveries(t)
 		require.Equal(t, []payment{{"ada", 2}}, n.booked.all())

@@ -93,7 +93,7 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 // If fn returns false, the event goes to the subscriber. Otherwise fn's error is the result of the delivery. A [Permanent] error parks
 // the delivery again, and any other error postpones it.
 //
-// convert returns what fn would publish for a parked message, or nil. The outbox needs its key, to refuse the retry of an overtaken message.
+// convert returns what fn would publish for a parked message, or nil. Its key shows whether the message is overtaken.
 func (o *Outbox) InterceptDeliveries(fn func(context.Context, *model.Event) (intercepted bool, err error), convert func(*model.Event) *Arrival) {
 	o.relay.SetInterceptor(fn, func(parked *model.Event) string {
 		if a := convert(parked); a != nil {

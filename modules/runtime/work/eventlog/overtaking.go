@@ -120,7 +120,7 @@ func laterEventsIn(groups []eventGroup, d model.Delivery) (later model.LaterEven
 	return later
 }
 
-// groupsByKey runs a query for the keys of some deliveries, from their first event on. It omits the events that were not for the subscriber.
+// groupsByKey runs a query for the keys of some deliveries, from their first event on. It omits other subscribers' events.
 func (f laterEventFinder) groupsByKey(ctx context.Context, s *perEngineSQL, subscriber string, deliveries []model.Delivery) (map[string][]eventGroup, error) {
 	if len(deliveries) == 0 {
 		return nil, nil
@@ -198,7 +198,7 @@ var (
 	prependToReason = logSQL.addForBothEngines(`UPDATE {deliveries} SET reason = CAST($1 AS text) || reason WHERE id = $2 AND parked <> 0`)
 )
 
-// noteOvertaken writes an overtakenNote into the overtaken deliveries of events below an id. Call it before events up to that id are deleted.
+// noteOvertaken writes an overtakenNote into the overtaken deliveries of events below an id. Call it before deleting events.
 func (f laterEventFinder) noteOvertaken(ctx context.Context, belowEventID string) error {
 	for afterID := int64(0); ; {
 		parked, err := queryRowsReadOnly(ctx, f.db, selectParkedWithoutNote, scanDelivery, afterID, belowEventID, changeBatchSize)

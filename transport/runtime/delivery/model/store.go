@@ -82,7 +82,7 @@ type AdminPort interface {
 	Retry(ctx context.Context, f Filter, rules RetryRules) (retried []Delivery, refused []Overtaken, err error)
 	// LaterEvents returns what follows each of a subscriber's deliveries. It uses their fields EventID, Key and Reason.
 	LaterEvents(ctx context.Context, subscriber string, deliveries []Delivery) ([]LaterEvents, error)
-	// LaterArrival returns the id of an event with the given key that has arrived after a parked message of an inlet, or ExpiredEvent, or "".
+	// LaterArrival returns the id of an event with the given key that has arrived after a parked message, or ExpiredEvent, or "".
 	LaterArrival(ctx context.Context, parkedEventID, key string) (string, error)
 	// OvertakenInReplay returns some of the events that Replay would send for the first time, and after a later event of their key. It
 	// leaves out those that accept allows.
@@ -298,7 +298,7 @@ type Entry struct {
 	Attempts   int
 	Due        time.Time
 	Reason     string
-	// WasOvertaken is true if the log has noted that a later event has overtaken this parked delivery. It notes that before it deletes events.
+	// WasOvertaken is true if the log has noted, before deleting events, that one has overtaken this parked delivery.
 	WasOvertaken bool
 }
 

@@ -233,8 +233,8 @@ func (s *sender) checkRetried(ctx context.Context, batch []*queuedDelivery) (ref
 	return refusals, nil
 }
 
-// isAwaitedByRetry reports whether a retried delivery waits for the result of d, a job that is in flight on PostgreSQL. The sender must then
-// keep polling for it, because the job may start at any moment.
+// isAwaitedByRetry reports whether a retried delivery waits for the result of d, a job that is in flight on PostgreSQL. The sender
+// must then keep polling for it, because the job may start at any moment.
 func (s *sender) isAwaitedByRetry(ctx context.Context, d *queuedDelivery) bool {
 	page, err := s.cfg.Ports.Poller.Next(ctx, s.subscriber, []string{d.Key})
 	if err != nil {

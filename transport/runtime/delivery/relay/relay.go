@@ -37,7 +37,7 @@ type Config struct {
 	Publisher model.Publisher
 	// Interceptor may take the place of the subscriber for some events, and then returns true. It may be nil.
 	Interceptor func(context.Context, *model.Event) (intercepted bool, err error)
-	// KeyOfParkedMessage returns the stored key that a retry would give to an inlet's bad message, or "" if the retry would fail. It may be nil.
+	// KeyOfParkedMessage returns the stored key that a retry would give to an inlet's bad message, or "". It may be nil.
 	KeyOfParkedMessage func(*model.Event) string
 	Settings           model.Settings
 	Log                *slog.Logger
