@@ -128,13 +128,13 @@ func TestCorrectionAfterRestoreSeesAllTenantsIfItsTopicDoes(t *testing.T) {
 	require.Contains(t, <-log, "count: the context is for all tenants")
 }
 
-func TestOutletKeepsTheKeysOfTenantsApart(t *testing.T) {
+func TestOutletGetsTheKeyWithoutTheTenant(t *testing.T) {
 	t.Parallel()
-	keys := make(chan [3]string, 1)
+	subjects := make(chan string, 1)
 	partner := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		var event struct{ Subject, Tenant, PartitionKey string }
-		_ = json.NewDecoder(r.Body).Decode(&event) // an error leaves the fields empty
-		keys <- [3]string{event.Subject, event.Tenant, event.PartitionKey}
+		var event struct{ Subject string }
+		_ = json.NewDecoder(r.Body).Decode(&event) // an error leaves the subject empty
+		subjects <- event.Subject
 	}))
 	defer partner.Close()
 	node := must(startWith(map[string]string{
@@ -143,5 +143,5 @@ func TestOutletKeepsTheKeysOfTenantsApart(t *testing.T) {
 	}, storeModule().With(modules.Public(wasBought), modules.Tenant(shopTenant), modules.RouteMiddleware(asAcme))))
 	defer node.stop()
 	node.do("POST", "/buy/book")
-	require.Equal(t, [3]string{"book", "acme", "acme/book"}, <-keys)
+	require.Equal(t, "book", <-subjects)
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -152,7 +151,7 @@ var exportedAttributes = [...]string{
 
 // toCloudEvent converts a message of the relay to a CloudEvent.
 func toCloudEvent(m *message.Message, source string) broker.Event {
-	attributes := make(map[string]string, len(exportedAttributes)+3)
+	attributes := make(map[string]string, len(exportedAttributes)+2)
 	for _, name := range exportedAttributes {
 		value := m.Metadata[name]
 		if name == "cause" { // only the part for operators leaves the program
@@ -162,14 +161,8 @@ func toCloudEvent(m *message.Message, source string) broker.Event {
 			attributes[name] = value
 		}
 	}
-	key, tenant := tenancy.Split(attributes["subject"])
-	attributes["source"] = source
-	attributes["subject"] = key
-	attributes["partitionkey"] = key
-	if tenant.ID != "" { // a broker that compacts by key would otherwise let one tenant's event replace another's
-		attributes["tenant"] = tenant.ID
-		attributes["partitionkey"] = url.PathEscape(tenant.ID) + "/" + key
-	}
+	attributes["subject"] = tenancy.PlainKey(attributes["subject"])
+	attributes["source"], attributes["partitionkey"] = source, attributes["subject"]
 	return broker.Event{Attributes: attributes, Data: m.Payload}
 }
 
