@@ -37,7 +37,10 @@ func checkLosses(losses []loss, accepted admin.AcceptedLosses) (warnings []strin
 }
 
 // nodeComparison compares the descriptions of a module on the two nodes of its move.
-type nodeComparison struct{ source, target admin.MoveOffer }
+type nodeComparison struct {
+	source, target admin.MoveOffer
+	sendsMail      bool
+}
 
 // losses returns all that the module would lose.
 func (c nodeComparison) losses() []loss {
@@ -50,7 +53,10 @@ func (c nodeComparison) moduleSettingLosses() (losses []loss) {
 		section, subKey, _ := strings.Cut(key, ".")
 		name, _, _ := strings.Cut(subKey, ".")
 		connection := section + "." + name
+		_, isOnTarget := c.target.Settings[key]
+		isRemoved := section == c.source.Module && !isOnTarget && c.source.Release != c.target.Release
 		switch {
+		case isRemoved: // the target's release does without it
 		case c.targetHasSection(connection):
 			losses = append(losses, c.differingSetting(key))
 		case section == "outlets":
@@ -75,7 +81,7 @@ func (c nodeComparison) nodeSettingLosses() (losses []loss) {
 		switch {
 		case strings.HasPrefix(key, "delivery."):
 			losses = append(losses, c.differingSetting(key))
-		case key == "smtp.addr" && c.target.NodeSettings[key] == "":
+		case key == "smtp.addr" && c.sendsMail && c.target.NodeSettings[key] == "":
 			losses = append(losses, c.missingSetting(key, c.source.Module+" could send no mail"))
 		}
 	}

@@ -43,9 +43,16 @@ func TestLosses(t *testing.T) {
 	} {
 		c.source.Engine = cmp.Or(c.source.Engine, engineSQLite)
 		var names []string
-		for _, l := range (nodeComparison{c.source, c.target}).losses() {
+		for _, l := range (nodeComparison{c.source, c.target, true}).losses() {
 			names = append(names, l.name)
 		}
 		require.Equal(t, c.want, strings.Join(names, ","), name)
 	}
+}
+
+func TestWhatAModuleCannotLose(t *testing.T) {
+	t.Parallel()
+	source := admin.MoveOffer{Module: "price", Release: "1", Settings: map[string]string{"price.old": "250"}, NodeSettings: map[string]string{"smtp.addr": "a:25"}}
+	target := admin.MoveOffer{Module: "price", Release: "2", NodeSettings: map[string]string{"smtp.addr": ""}}
+	require.Empty(t, nodeComparison{source: source, target: target}.losses(), "a setting that the release has removed, and an unused mail server")
 }

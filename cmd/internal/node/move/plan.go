@@ -27,10 +27,7 @@ const (
 func describeModule(p *Params, module string) (offer admin.MoveOffer, err error) {
 	offer = admin.MoveOffer{
 		Module: module, From: p.Node.Name, Release: p.Node.Version, Engine: engineNone,
-		Settings: p.Modules.ModuleSettings(module), NodeSettings: maps.Clone(p.NodeSettings), BackedUp: p.HasOnDemandBackup(),
-	}
-	if !slices.Contains(p.MailModules, module) {
-		delete(offer.NodeSettings, "smtp.addr")
+		Settings: p.Modules.ModuleSettings(module), NodeSettings: p.NodeSettings, BackedUp: p.HasOnDemandBackup(),
 	}
 	db := p.Modules.Store(module)
 	if db == nil {
@@ -101,7 +98,8 @@ func planMove(ctx context.Context, p *Params, offer admin.MoveOffer, accepted ad
 	if err != nil {
 		return plan, err
 	}
-	plan.Warnings, err = checkLosses(nodeComparison{source: offer, target: own}.losses(), accepted)
+	comparison := nodeComparison{source: offer, target: own, sendsMail: slices.Contains(p.MailModules, offer.Module)}
+	plan.Warnings, err = checkLosses(comparison.losses(), accepted)
 	if err != nil {
 		return plan, err
 	}
