@@ -128,10 +128,11 @@ func TestOnlyARefusedRecipientIsUndeliverable(t *testing.T) {
 		{"RCPT", "553 5.1.8 unknown domain", waits},
 		{"DATA", "550 5.4.5 Daily user sending limit exceeded", waits},
 		{"MAIL", "550 5.1.1 no such mailbox", waits},
-		{"RCPT", "450 4.1.1 no such mailbox, for now", waits},
+		{"RCPT", "450 4.1.8 unknown domain", waits},
 		{"RCPT", "421 4.3.2 shutting down", waits},
 
 		{"RCPT", "550 no", isRetried},
+		{"RCPT", "450 4.1.2 Domain not found", isRetried},
 		{"RCPT", "552 5.2.2 mailbox quota exceeded", isRetried},
 		{".", "554 5.7.1 spam", isRetried},
 		{".", "550 unknown user", isRetried},

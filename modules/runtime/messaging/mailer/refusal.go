@@ -19,7 +19,7 @@ var (
 	recipientPhrases = regexp.MustCompile(`(?i)(unknown|no such) (user|mailbox|recipient)|(user|mailbox|recipient) (unknown|not found|does not exist)`)
 
 	// accountCodes mean: a login is needed, the login has failed, and a bad address or domain of the sender.
-	accountCodes = []string{"530", "535", "5.7.8", "5.1.7", "5.1.8"}
+	accountCodes = []string{"530", "535", "5.7.8", "5.1.7", "5.1.8", "4.1.7", "4.1.8"}
 	// accountPhrases are for the faults of the account that have no code of their own.
 	accountPhrases = regexp.MustCompile(`(?i)relay(ing| access)? (denied|not permitted|not allowed)|unable to relay|` +
 		`authentication (is )?required|not authenticated|address is not verified|sender (address rejected|verify failed)|` +
@@ -65,7 +65,13 @@ func (r refusal) blamesRecipient() bool {
 }
 
 // isOutage reports whether the refusal ends by itself, or when an operator mends the account.
-func (r refusal) isOutage() bool { return r.isTemporary() || r.blamesAccount() }
+func (r refusal) isOutage() bool { return r.blamesAccount() || r.isTemporary() && !r.concernsMailbox() }
+
+// concernsMailbox reports whether the enhanced code is about a recipient's address or mailbox. Such a refusal may last, although it says
+// otherwise, as for a mistyped domain.
+func (r refusal) concernsMailbox() bool {
+	return r.command == gomail.ErrSMTPRcptTo && (strings.HasPrefix(r.enhancedCode, "4.1.") || strings.HasPrefix(r.enhancedCode, "4.2."))
+}
 
 func (r refusal) isTemporary() bool { return strings.HasPrefix(r.code, "4") }
 
