@@ -1,6 +1,7 @@
 package archive_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/archive/archivetest"
 	"holon/cmd/internal/backup/continuous/target/targettest"
+	"holon/cmd/internal/datadir"
 )
 
 // TestFormat1 reads files that the first release with a continuous backup has written. They never change.
@@ -36,9 +38,21 @@ func TestFormat1(t *testing.T) {
 	require.NoError(t, theirs.Restore(t.Context(), litestream.RestoreOptions{OutputPath: filepath.Join(dir, "user.db")}))
 	require.Equal(t, 3, archivetest.CountRestoredRows(t, dir, "user"), "Litestream's own client finds all levels")
 
-	state, err := archive.ReadModuleState(fixture, "user")
+	text, err := os.ReadFile(filepath.Join(fixture, "user.backup"))
 	require.NoError(t, err)
-	require.Equal(t, archive.ModuleState{Mark: state.Mark, StoreID: c.Generation.Stores["user"], To: "/backups", Generation: c.Generation.ID,
+	readWith := func(generation archive.ID) archive.ModuleState {
+		changed := bytes.ReplaceAll(text, []byte(c.Generation.ID), []byte(generation))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "user.backup"), changed, 0o600))
+		state, err := archive.ReadModuleState(dir, "user")
+		require.NoError(t, err)
+		return state
+	}
+	if birth := datadir.BirthTime(dir); !birth.IsZero() {
+		require.Zero(t, readWith(archive.NewID("a", birth.Add(-time.Second))), "a copy is younger than the generation")
+	}
+	own := archive.NewID("a", time.Now())
+	state := readWith(own)
+	require.Equal(t, archive.ModuleState{Mark: state.Mark, StoreID: c.Generation.Stores["user"], To: "/backups", Generation: own,
 		Follows: c.Generation.Follows, Unfinished: state.Unfinished, TXID: 4, At: c.Instant.At, Closed: "closed"}, state)
 	require.Len(t, archive.Predecessors(state, state), 3)
 

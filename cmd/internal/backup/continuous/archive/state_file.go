@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/superfly/ltx"
@@ -41,6 +42,16 @@ type stateFile struct {
 	DataDirBirth time.Time `json:"data_dir_birth,omitzero"`
 }
 
+// isFromOtherDir reports whether the file was copied into a data dir with the given birth time. A file of release 0.6 records no such
+// time, but a data dir cannot have begun a generation before it was created.
+func (f stateFile) isFromOtherDir(birth time.Time) bool {
+	if f.DataDirBirth.IsZero() {
+		began, _, _ := strings.Cut(f.Generation.Name(), "-")
+		return f.Generation != "" && began < birth.UTC().Format(nameTimeLayout)
+	}
+	return !f.DataDirBirth.Equal(birth)
+}
+
 func stateFilePath(dataDir, module string) string { return filepath.Join(dataDir, module+".backup") }
 
 // ReadModuleState reads the file MODULE.backup in the data dir. It returns the zero ModuleState if the file does not exist. It also does so
@@ -55,7 +66,7 @@ func ReadModuleState(dataDir, module string) (ModuleState, error) {
 	if err != nil {
 		return ModuleState{}, fmt.Errorf("read %s: %w", path, err)
 	}
-	if !file.DataDirBirth.IsZero() && !file.DataDirBirth.Equal(datadir.BirthTime(dataDir)) {
+	if file.isFromOtherDir(datadir.BirthTime(dataDir)) {
 		return ModuleState{}, nil
 	}
 	return file.ModuleState, nil
