@@ -204,7 +204,11 @@ func (s *Arrivals) ForgetReceipts(ctx context.Context, cutoff time.Time, limit i
 
 // ForgetReceiptsOf is like [Arrivals.ForgetReceipts], for the messages of some inlets.
 func (s *Arrivals) ForgetReceiptsOf(ctx context.Context, inlets []string, cutoff time.Time, limit int) (int, error) {
-	return s.forget(ctx, deleteReceiptsOfInlets, s.inletsCleanedUpTo, cutoff, limit, joinAndEncloseInCommas(inlets...))
+	n, err := s.forget(ctx, deleteReceiptsOfInlets, s.inletsCleanedUpTo, cutoff, limit, joinAndEncloseInCommas(inlets...))
+	if err == nil && n < limit { // the older receipts are those of other inlets, which the next call need not read again
+		s.inletsCleanedUpTo.Store(cutoff.UnixMicro())
+	}
+	return n, err
 }
 
 // forget runs a statement of deleteInletReceiptsSQL. conditionArgs are the parameters from $4 on.

@@ -48,9 +48,11 @@ func lastHandledSQL(events, isOfKeys string) string {
 }
 
 // lastArrivalSQL returns a query for the last event that has arrived after the event $1. A retried message of an inlet has a new id, but
-// keeps the place of its parked event, which the column timer names.
+// keeps the place of its parked event, which the column timer names. Nothing overtakes a message that another subscriber's retry has
+// converted, because all subscribers have got its event.
 func lastArrivalSQL(events string) string {
 	return `SELECT coalesce(
+		(SELECT '' FROM ` + events + ` WHERE e.timer = $1 LIMIT 1),
 		(SELECT max(e.id) FROM ` + events + ` WHERE (e.cause NOT LIKE 'inlet %' OR e.timer = '' OR e.timer > $1)
 			AND (SELECT substr(data, 1, $3) FROM {events} WHERE id = e.id) <> $4),
 		(SELECT '` + model.ExpiredEvent + `' FROM {forgotten} WHERE last > $1), '')`

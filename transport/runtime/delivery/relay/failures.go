@@ -80,7 +80,7 @@ func (r *Relay) Failures(subscriber string, open int) (f Failures) {
 		f.PostponeReason, f.PostponedSince, _ = oldestPostponed.outage()
 	}
 	if oldestRetried != nil {
-		f.RetryReason = cmp.Or(oldestRetried.lastFailure.reason, oldestRetried.Reason)
+		f.RetryReason = oldestRetried.lastFailure.reason
 	}
 	if f.Postponed > 0 && f.Postponed == s.queue.keys.size { // those in the log, or at other nodes, fare no better
 		f.Postponed = max(f.Postponed, open)

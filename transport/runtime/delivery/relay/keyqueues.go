@@ -164,6 +164,9 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	if model.IsRetryReason(d.Reason) {
 		d.retryReason = d.Reason
 	}
+	if d.Attempts > 0 {
+		d.lastFailure.reason = d.Reason
+	}
 	// Only the log needs these texts, which would cost memory.
 	d.Topic = ""
 	d.Reason = ""
