@@ -91,7 +91,7 @@ func LoadEmbedded(e program.CommandEnvironment, values map[string]string) (*Sett
 	if s.JoinToken, err = s.JoinTokenFromEnv(); err != nil {
 		return nil, err
 	}
-	isChosen := values["platform_variables"] != "" || s.Origin("database").Layer != loader.FromDefault
+	isChosen := values["platform_variables"] != "" || program.Getenv(e.Env, "HOLON_PLATFORM_VARIABLES") == "false" || s.isSet("database")
 	s.IgnoresDatabaseURL = !isChosen && program.Getenv(e.Env, "DATABASE_URL") != ""
 	if s.NewStores = newStoresFromEnv(e.Env); s.NewStores == nil && program.Getenv(e.Env, newStoreVariable) != "" {
 		s.Warnings = append(s.Warnings, newStoreVariable+" is ignored, because its time is missing or over an hour away: remove it")

@@ -193,7 +193,8 @@ func (d Deploy) findUnwantedFiles(plans []*storePlan) []Finding {
 	}
 	return []Finding{{Name: "DATABASE_URL", Level: Refused, Module: plans[at].Module(),
 		Change: "this variable is set, but module " + plans[at].Module() + " would keep its data in a new SQLite file",
-		Remedy: "Set platform_variables (HOLON_PLATFORM_VARIABLES) to true if the node is to use that database, or else to false."}}
+		Remedy: "Set platform_variables (HOLON_PLATFORM_VARIABLES) to true if the node is to use that database, or else to false. " +
+			"An embedded node takes true only from StartOptions.Settings."}}
 }
 
 // tryCode tries the Key functions on the stored work, and the flows on their open runs. It does so even for an unchanged record, which
