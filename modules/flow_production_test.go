@@ -155,6 +155,30 @@ var productionCases = map[string]func(t *testing.T, x *trip){
 		require.NoError(t, x.operate("cancel --force"))
 		x.after(0, steps.Undone, "a crash -crash -a")
 	},
+	"a forced resume in another order pays nobody twice": func(t *testing.T, x *trip) {
+		inOrder := func(payees ...string) func(*steps.Run) error {
+			return func(r *steps.Run) error {
+				err := payAll(r, payees, func(payee string) steps.Func { return x.step(payee) })
+				r.Sleep(time.Minute)
+				return err
+			}
+		}
+		x.start(inOrder("a", "b"))
+		x.after(0, steps.Waiting, "a b")
+		x.deploy(inOrder("c", "b", "a"))
+		x.after(time.Minute, steps.Parked, "a b")
+		require.NoError(t, x.operate("resume --force"))
+		x.requireParked(0, "a b", "would repeat the arguments")
+	},
+	"a forced cancellation names the steps that it cannot undo": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error { return cmp.Or(x.do(r, "a"), x.do(r, "b", errNoResponse)) })
+		x.after(0, steps.Waiting, "a b")
+		x.deploy(func(r *steps.Run) error { return x.do(r, "c") })
+		require.NoError(t, x.operate("cancel --force"))
+		require.Contains(t, x.after(0, steps.Parked, "a b").Problem, `the skipped step "a"`)
+		require.NoError(t, x.operate("cancel --force"))
+		x.after(0, steps.Undone, "a b")
+	},
 	"another order after the retry of an undo parks": func(t *testing.T, x *trip) {
 		payees := rotatingOrder("a b")
 		refund := func(ctx context.Context, once contract.Once, payee string) error {

@@ -120,6 +120,8 @@ func TestOperatorRepairsFlows(t *testing.T) {
 	require.Contains(t, o.typed(exit.OK, "flows resume trip.book --parked --force"), "changed 2 runs")
 	o.sees("flows show trip.book asleep", `(?s)do prepay +skipped .*do pay +done`)
 	o.typed(exit.OK, "flows cancel trip.book asleep --force")
+	o.sees("flows show trip.book asleep", `parked because .*the skipped step "prepay"`)
+	o.typed(exit.OK, "flows cancel trip.book asleep --force")
 	o.sees("flows ls --status undone", "asleep")
 }
 

@@ -2,6 +2,7 @@ package flow
 
 import (
 	"context"
+	"strings"
 
 	"holon/transport/status"
 )
@@ -42,7 +43,10 @@ func (c command) cancel(_ context.Context, r *record) (bool, error) {
 	if c.isByOperator {
 		r.IsRestored = false
 	}
-	r.MaySkipUndos = r.MaySkipUndos || c.isForced
+	if c.isForced {
+		r.MaySkipUndos = true
+		r.AreSkippedSettled = r.AreSkippedSettled || strings.HasPrefix(r.problem, skippedPrefix)
+	}
 	c.reactivate(r)
 	return true, nil
 }

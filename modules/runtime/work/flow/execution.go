@@ -20,6 +20,8 @@ type Execution struct {
 	cursor
 	undos     []undo
 	undoNames map[string]bool
+	// displaced has the spare steps that have stood for a step with other arguments.
+	displaced []displacedStep
 }
 
 // undo has no action if its step has nothing to undo.
@@ -131,8 +133,8 @@ func (e *Execution) undoAll() {
 		r.IsRestored = false
 		e.park("%s, and it has failed since: resume it to run its undos, or drop it if its work was finished", restoredPrefix)
 	}
-	if skipped := r.Spare.firstToUndo(); skipped != nil && !r.MaySkipUndos {
-		e.park("it has failed, and the code has no undo for the skipped step %q: undo the skipped steps by hand, and cancel the run with --force", skipped.Name)
+	if skipped := r.Spare.firstToUndo(); skipped != nil && !r.AreSkippedSettled {
+		e.park("%s %q: undo the skipped steps by hand, and cancel the run with --force", skippedPrefix, skipped.Name)
 	}
 	for _, s := range r.Steps[:e.reached] {
 		if s.Status.isOpen() {
@@ -294,6 +296,7 @@ func (e *Execution) reachStep(name string, resultType reflect.Type, o StepOption
 		e.checkUndo(name, o.Undo != nil)
 	}
 	s := e.next(want)
+	e.refuseRepeatedItem(s, want, o.Source)
 	if s.WasSpare {
 		e.restoreArguments(s, o)
 	}

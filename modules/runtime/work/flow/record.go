@@ -112,6 +112,8 @@ type progress struct {
 	Spare        spareSteps `json:"spare,omitzero"`
 	// MaySkipUndos is true once an operator has forced a cancellation.
 	MaySkipUndos bool `json:"may_skip_undos,omitempty"`
+	// AreSkippedSettled is true if the operator has done so after being told of the skipped steps.
+	AreSkippedSettled bool `json:"skipped_settled,omitempty"`
 	// TimeLimit is the time from the start to the first deadline. It is set once the deadline has moved.
 	TimeLimit time.Duration `json:"time_limit,omitempty"`
 }

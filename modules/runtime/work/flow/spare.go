@@ -1,6 +1,12 @@
 package flow
 
-import "slices"
+import (
+	"reflect"
+	"slices"
+)
+
+// skippedPrefix begins the reason of a run that is parked because of steps that nothing undoes.
+const skippedPrefix = "it has failed, and the code has no undo for the skipped step"
 
 // wantedStep is a step as the function asks for it. Its Step has only a kind and a name.
 type wantedStep struct {
@@ -66,4 +72,28 @@ func (p *spareSteps) nextPoint(present point) point {
 	}
 	earlier := p.Steps[p.Next].pointBefore()
 	return point{earlier.time, min(earlier.version, present.version)}
+}
+
+// displacedStep is a spare step whose name the code now gives to other arguments. function is the code of that step.
+type displacedStep struct {
+	*stepRecord
+	function uintptr
+}
+
+// refuseRepeatedItem parks a forced run before a step gets the arguments that the same function has had under another name. A loop that
+// names its steps by position does so if its items come in another order.
+func (e *Execution) refuseRepeatedItem(s *stepRecord, want wantedStep, source any) {
+	isDisplaced := s.WasSpare && s.Args.difference(want.args) != ""
+	if !isDisplaced && len(e.displaced) == 0 {
+		return
+	}
+	function := reflect.ValueOf(source).Pointer()
+	for _, d := range e.displaced {
+		if s.Attempts == 0 && d.function == function && d.Args.difference(want.args) == "" {
+			e.park("%q would repeat the arguments of %q: %s", s, d.stepRecord, otherArgumentsRemedy)
+		}
+	}
+	if isDisplaced && s.Args.Fields == want.args.Fields {
+		e.displaced = append(e.displaced, displacedStep{s, function})
+	}
 }
