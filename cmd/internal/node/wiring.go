@@ -220,7 +220,7 @@ func (p *nodeComponents) newMoveHandler() (*adminapi.MoveHandler, error) {
 	params := &move.Params{
 		Node: p.identity, MinFreeBytes: int64(s.Config.Data.MinFree), Journal: p.setup.moveJournal, Tracker: move.NewProgressTracker(p.log),
 		Peers: admin.NewMovePeerClient(g.Calls.For(contract.Node)), ReserveModule: p.moduleControl.Reserve, HoldBackups: p.backups.TryPauseBackups, Timing: move.DefaultTiming,
-		NewestBackup: p.continuousBackup.NewestBackup, NodeSettings: map[string]string{},
+		NewestBackup: p.continuousBackup.NewestBackup, NodeSettings: map[string]string{}, IgnoresDatabaseURL: s.IgnoresDatabaseURL,
 		HasOnDemandBackup: func() bool { last, _ := p.backups.LastBackup(); return last != nil },
 		Modules: &move.LocalModules{
 			Config: s, Host: g.Host, StatusTable: g.StatusTable, Cluster: members, Readiness: p.state, Control: p.moduleControl,

@@ -6,8 +6,8 @@ replace holon => ../../..
 
 require (
 	github.com/stretchr/testify v1.12.1
-	gocloud.dev v0.51.0
 	go.uber.org/fx v1.24.0
+	gocloud.dev v0.51.0
 	holon v0.0.0
 )
 

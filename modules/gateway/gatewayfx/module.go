@@ -173,7 +173,7 @@ func (o Options) newEdge(p edgeParams) (*httpapi.API, *edge.Routes, error) {
 			Identify: edge.WrapIdentify(o.Identify), HasOtherUsers: o.hasOwnSignIn() || len(s.Issuers) > 0,
 			ErrorPage: httpapi.ErrorPage(o.ErrorPage), NoDocs: !s.Docs, Surfaces: p.Surfaces.All, Auth: p.Auth, Limits: p.Limits, Log: p.Log, Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer,
 		},
-		Keys: p.Keys, Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All, Roles: o.knownRoles(p.Placement.All, s),
+		Keys: p.Keys, Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All, Roles: o.knownRoles(p.Placement, s),
 		MaxUpload: max(s.MaxUpload, s.MaxBody), TrustedProxies: s.trustedProxies(), MaxClients: s.MaxClients, Shed: s.Shed, Routing: s.Routing(),
 		Registry: p.Registry, Cluster: p.Cluster, Mesh: p.Mesh, Handlers: p.Handlers, PeerAuth: p.Trust, Guards: p.Guards,
 	})

@@ -7,13 +7,13 @@ import (
 )
 
 // knownRoles returns the roles that the user module and the external issuers can give to a user. It returns nil if the program's own code
-// chooses roles, because any role is then possible.
-func (o Options) knownRoles(all []kernel.Module, settings *Settings) *edge.KnownRoles {
-	if o.hasOwnSignIn() {
+// chooses roles, because any role is then possible, and in a test, which may lack the program's own user module.
+func (o Options) knownRoles(p kernel.Placement, settings *Settings) *edge.KnownRoles {
+	if o.hasOwnSignIn() || p.Testing {
 		return nil
 	}
 	known := new(edge.KnownRoles)
-	for _, m := range all {
+	for _, m := range p.All {
 		declared, ok := roles.DeclaredIn(m.Implementation)
 		if !ok && m.Name == "user" { // the program has replaced holon's user module
 			return nil

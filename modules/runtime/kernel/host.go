@@ -91,10 +91,7 @@ func (h *Host) ClaimStores(ctx context.Context) error { return h.runs.modulesOnN
 // OpenStores locks, opens and migrates the modules' databases. It first refuses a program with faults, and compares this release with the
 // one that the databases have recorded.
 func (h *Host) OpenStores(ctx context.Context) error {
-	if err := release.RefusalOf(h.layout.placement.faults()); err != nil {
-		return err
-	}
-	return h.runs.modulesOnNode().openStores(ctx)
+	return h.runs.modulesOnNode().openStoresUnlessRefused(ctx, h.layout.placement.faults())
 }
 
 // CheckStores reports what OpenStores would refuse, and tries the pending migrations on copies. It opens and changes nothing.

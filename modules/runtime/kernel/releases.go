@@ -55,9 +55,9 @@ func (d *deployer) deployOf(runs moduleRunList) release.Deploy {
 
 // open opens the databases, and tells the dispatcher what they know about earlier releases. A module without a database learns that from
 // another module's.
-func (d *deployer) open(ctx context.Context, runs moduleRunList) error {
+func (d *deployer) open(ctx context.Context, runs moduleRunList, faults []release.Finding) error {
 	deploy := d.deployOf(runs)
-	if err := deploy.Open(ctx); err != nil || len(deploy.Stores) == 0 {
+	if err := deploy.Open(ctx, faults...); err != nil || len(deploy.Stores) == 0 {
 		return err
 	}
 	for _, run := range runs {

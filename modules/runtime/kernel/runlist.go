@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holon/modules/runtime/db/moduledb"
+	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/messaging/inlets"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/consumer"
@@ -85,10 +86,18 @@ func (runs moduleRunList) lockStores(ctx context.Context) error {
 }
 
 func (runs moduleRunList) openStores(ctx context.Context) error {
-	if err := runs.lockStores(ctx); err != nil || len(runs.stores()) == 0 {
+	return runs.openStoresUnlessRefused(ctx, nil)
+}
+
+// openStoresUnlessRefused names the faults of the program together with the findings about its data.
+func (runs moduleRunList) openStoresUnlessRefused(ctx context.Context, faults []release.Finding) error {
+	if len(runs.stores()) == 0 {
+		return release.RefusalOf(faults)
+	}
+	if err := runs.lockStores(ctx); err != nil {
 		return err
 	}
-	if err := runs[0].deployer.open(ctx, runs); err != nil {
+	if err := runs[0].deployer.open(ctx, runs, faults); err != nil {
 		return errors.Join(err, runs.closeStores(context.WithoutCancel(ctx)))
 	}
 	return nil

@@ -101,6 +101,8 @@ func (o unrestoredModules) subscribersAheadOfBackup(ctx context.Context, backupD
 			}
 			a.AtMost = len(sources) > 1
 			switch err := a.countEventsAfterBackup(ctx, backupDir, dataDir, module.Name); {
+			case errors.Is(err, fs.ErrNotExist) && a.Restored:
+				a.Unknown = fmt.Sprintf("%s had no file of %s before the restore", dataDir, module.Name)
 			case errors.Is(err, fs.ErrNotExist):
 				a.Unknown = fmt.Sprintf("%s has no file of %s; its data may be on another node or on a database server", dataDir, module.Name)
 			case err != nil:

@@ -19,17 +19,17 @@ type loss struct {
 func checkLosses(losses []loss, accepted admin.AcceptedLosses) (warnings []string, err error) {
 	var names, problems, remedies []string
 	for _, l := range losses {
+		names = append(names, l.name)
 		if accepted.Has(l.name) {
 			warnings = append(warnings, "Accepted: "+l.problem+".")
 			continue
 		}
-		names = append(names, l.name)
 		problems = append(problems, l.problem)
 		if !slices.Contains(remedies, l.remedy) {
 			remedies = append(remedies, l.remedy)
 		}
 	}
-	if len(names) == 0 {
+	if len(problems) == 0 {
 		return warnings, nil
 	}
 	hint := strings.Join(remedies, "; ") + ". To move anyway, run the same command with --accept " + strings.Join(names, ",")
@@ -39,12 +39,25 @@ func checkLosses(losses []loss, accepted admin.AcceptedLosses) (warnings []strin
 // nodeComparison compares the descriptions of a module on the two nodes of its move.
 type nodeComparison struct {
 	source, target admin.MoveOffer
-	sendsMail      bool
+	// sendsMail is true if the module may send mail. ignoresDatabaseURL is the target's Params.IgnoresDatabaseURL.
+	sendsMail, ignoresDatabaseURL bool
 }
 
 // losses returns all that the module would lose.
 func (c nodeComparison) losses() []loss {
-	return slices.Concat(c.moduleSettingLosses(), c.nodeSettingLosses(), c.backupLosses())
+	return slices.Concat(c.moduleSettingLosses(), c.nodeSettingLosses(), c.backupLosses(), c.diskLosses())
+}
+
+// diskLosses keeps a file from a node on what may be a hosting platform, as a start does.
+func (c nodeComparison) diskLosses() []loss {
+	if !c.ignoresDatabaseURL || c.source.Engine != engineSQLite {
+		return nil
+	}
+	return []loss{{
+		name:    "DATABASE_URL",
+		problem: fmt.Sprintf("node %s has the variable DATABASE_URL, so its disk may not last", c.target.From),
+		remedy:  fmt.Sprintf("move %s to a node that has platform_variables set to false", c.source.Module),
+	}}
 }
 
 // moduleSettingLosses compares the settings of the module, and of its outlets and inlets.
@@ -132,5 +145,5 @@ func (c nodeComparison) missingSetting(key, effect string) loss {
 
 // settingsRemedy does not advise a restart of the target, which would interrupt the modules that it already runs.
 func (c nodeComparison) settingsRemedy() string {
-	return fmt.Sprintf("move %s to a node that was started with these settings of node %s (holon config show prints them)", c.source.Module, c.source.From)
+	return fmt.Sprintf("move %s to a node that was started with these settings of node %s (holon config show, with its flags and variables, prints them)", c.source.Module, c.source.From)
 }

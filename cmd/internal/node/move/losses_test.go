@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/transport/status"
 )
 
 func TestLosses(t *testing.T) {
@@ -43,7 +44,7 @@ func TestLosses(t *testing.T) {
 	} {
 		c.source.Engine = cmp.Or(c.source.Engine, engineSQLite)
 		var names []string
-		for _, l := range (nodeComparison{c.source, c.target, true}).losses() {
+		for _, l := range (nodeComparison{source: c.source, target: c.target, sendsMail: true}).losses() {
 			names = append(names, l.name)
 		}
 		require.Equal(t, c.want, strings.Join(names, ","), name)
@@ -55,4 +56,13 @@ func TestWhatAModuleCannotLose(t *testing.T) {
 	source := admin.MoveOffer{Module: "price", Release: "1", Settings: map[string]string{"price.old": "250"}, NodeSettings: map[string]string{"smtp.addr": "a:25"}}
 	target := admin.MoveOffer{Module: "price", Release: "2", NodeSettings: map[string]string{"smtp.addr": ""}}
 	require.Empty(t, nodeComparison{source: source, target: target}.losses(), "a setting that the release has removed, and an unused mail server")
+}
+
+func TestRefusalNamesTheAcceptedLossesToo(t *testing.T) {
+	t.Parallel()
+	source := admin.MoveOffer{Module: "price", Engine: engineSQLite, Settings: map[string]string{"price.fee": "250"}}
+	target := admin.MoveOffer{Module: "price", Engine: engineSQLite, Settings: map[string]string{"price.fee": "0"}}
+	_, err := checkLosses(nodeComparison{source: source, target: target, ignoresDatabaseURL: true}.losses(), admin.AcceptedLosses{"price.fee"})
+	require.ErrorContains(t, err, "has the variable DATABASE_URL")
+	require.Contains(t, status.From(err).Details[status.DetailHint], "--accept price.fee,DATABASE_URL")
 }

@@ -33,7 +33,9 @@ type Params struct {
 	NodeSettings map[string]string
 	// MailModules names the modules that may send mail.
 	MailModules []string
-	Timing      Timing
+	// IgnoresDatabaseURL is true if the variable DATABASE_URL is set, and no setting says whether it is meant for the node.
+	IgnoresDatabaseURL bool
+	Timing             Timing
 }
 
 // Modules lets a move start, stop and remove this node's modules, and announce that to the cluster. [LocalModules] implements it.

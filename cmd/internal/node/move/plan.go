@@ -98,7 +98,7 @@ func planMove(ctx context.Context, p *Params, offer admin.MoveOffer, accepted ad
 	if err != nil {
 		return plan, err
 	}
-	comparison := nodeComparison{source: offer, target: own, sendsMail: slices.Contains(p.MailModules, offer.Module)}
+	comparison := nodeComparison{source: offer, target: own, sendsMail: slices.Contains(p.MailModules, offer.Module), ignoresDatabaseURL: p.IgnoresDatabaseURL}
 	plan.Warnings, err = checkLosses(comparison.losses(), accepted)
 	if err != nil {
 		return plan, err

@@ -27,13 +27,13 @@ type Deploy struct {
 }
 
 // Open opens the databases. It returns a *RefusedError, and changes nothing, if the release would lose, strand or double work. After any
-// other error the caller must close the databases.
-func (d Deploy) Open(ctx context.Context) error {
+// other error the caller must close the databases. known are the caller's own findings.
+func (d Deploy) Open(ctx context.Context, known ...Finding) error {
 	plans, findings, err := d.plan(ctx, false)
 	if err != nil {
 		return err
 	}
-	if err := RefusalOf(findings); err != nil {
+	if err := RefusalOf(slices.Concat(known, findings)); err != nil {
 		return err
 	}
 	for _, f := range findings {

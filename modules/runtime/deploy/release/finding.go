@@ -141,15 +141,27 @@ func Accept(findings []Finding, names []string) {
 }
 
 // RefusedError reports that a release has not started, and that nothing was changed.
-type RefusedError struct{ Findings []Finding }
+type RefusedError struct {
+	Findings []Finding
+	// accepted names the findings that the operator has accepted already.
+	accepted []string
+}
 
 // RefusalOf returns a *RefusedError with the findings that stop a start, or nil if there are none.
 func RefusalOf(findings []Finding) error {
-	refused := slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return f.Level != Refused })
-	if len(refused) == 0 {
+	e := new(RefusedError)
+	for _, f := range findings {
+		if f.Level == Refused {
+			e.Findings = append(e.Findings, f)
+		}
+		if f.Level == Accepted && !slices.Contains(e.accepted, f.Name) {
+			e.accepted = append(e.accepted, f.Name)
+		}
+	}
+	if len(e.Findings) == 0 {
 		return nil
 	}
-	return &RefusedError{refused}
+	return e
 }
 
 func (e *RefusedError) Error() string {
@@ -162,7 +174,7 @@ func (e *RefusedError) Error() string {
 
 // AcceptableNames returns the value of the setting accept with which the release would start, or "" if there is none.
 func (e *RefusedError) AcceptableNames() string {
-	var names []string
+	names := slices.Clone(e.accepted)
 	for _, f := range e.Findings {
 		if f.isFinal {
 			return ""

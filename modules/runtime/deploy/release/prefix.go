@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"holon/modules/runtime/work/eventlog"
 	"holon/transport/runtime/delivery"
 )
 
@@ -18,7 +19,7 @@ func checkPrefix(ctx context.Context, p *storePlan) error {
 	if target == own {
 		return nil
 	}
-	found, err := p.data.HasTableInSchema(ctx, target, "holon_staged")
+	found, err := p.data.HasTableInSchema(ctx, target, eventlog.StagedTable)
 	if err != nil {
 		return fmt.Errorf("find the schema %s: %w", target, err)
 	}

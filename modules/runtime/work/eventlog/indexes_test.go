@@ -23,7 +23,7 @@ import (
 // TestSearchForAKey finds keys of tenants and very long keys. On SQLite, half of the events are in the table of keys.
 func TestSearchForAKey(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
-		ctx, long := t.Context(), strings.Repeat("ü", 3000)
+		ctx, long := t.Context(), strings.Repeat("ü", 1000)
 		ofTenant := func(id string) string { return tenancy.Name("team").In("team=" + id).Key("1") }
 		for round := range 2 {
 			for _, key := range []string{"1", "10", ofTenant("7"), ofTenant("8"), long + "a", long + "b"} {

@@ -9,6 +9,9 @@ import (
 // authors do not need it.
 func Tables() []owntables.Component { return []owntables.Component{logTables, inletTables} }
 
+// StagedTable is the table into which events.PublishIn inserts.
+const StagedTable = "holon_staged"
+
 var logTables = owntables.Component{Migrations: "eventlog", Tables: []owntables.Table{
 	{Name: "events", Engines: owntables.Both, Copy: owntables.CopyRows, KeyColumns: []string{"key"}},
 	{
@@ -26,7 +29,7 @@ var logTables = owntables.Component{Migrations: "eventlog", Tables: []owntables.
 	{Name: "listening", Engines: owntables.Both, Copy: owntables.CopyRows},
 	{Name: "caught_up", Engines: owntables.Both, Copy: owntables.CopyRows},
 	{Name: "resumed", Engines: owntables.Both, Copy: owntables.CopyRows},
-	{Name: "holon_staged", Engines: owntables.Postgres, Copy: owntables.MustBeEmpty, Holds: "staged events"},
+	{Name: StagedTable, Engines: owntables.Postgres, Copy: owntables.MustBeEmpty, Holds: "staged events"},
 	// The index of the events' keys, which a node builds again.
 	{Name: "holon_event_keys", Engines: owntables.SQLite, Copy: owntables.LeaveRows},
 	{Name: "holon_event_keys_end", Engines: owntables.SQLite, Copy: owntables.LeaveRows},

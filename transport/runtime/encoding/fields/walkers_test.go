@@ -20,6 +20,9 @@ var allowedWalkers = []string{
 	// settings
 	"configs/runtime/loader/schema.go: addStruct",
 
+	// the times and empty lists in a flow's input, whatever their encoding
+	"modules/runtime/work/flow/input.go: normalize",
+
 	// the parameters of constructors, and the functions in a client
 	"modules/runtime/kernel/clients/clients.go: nilFunctionTypes",
 	"modules/runtime/kernel/wiring/inspect.go: dependencyKeysOfType",
