@@ -173,10 +173,14 @@ func (s *Scheduler) Stop() {
 func (s *Scheduler) States(ctx context.Context) ([]State, error) {
 	out := make([]State, len(s.entries))
 	for i, e := range s.entries {
-		var err error
-		if out[i], _, err = s.readState(ctx, e); err != nil {
+		state, spec, err := s.readState(ctx, e)
+		if err != nil {
 			return nil, err
 		}
+		if spec != e.definition() { // the stored time is that of another definition
+			state.Next = time.Time{}
+		}
+		out[i] = state
 	}
 	return out, nil
 }
