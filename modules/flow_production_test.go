@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
@@ -235,7 +234,7 @@ func TestStopInterruptsNoShortStep(t *testing.T) {
 	x.start(func(r *steps.Run) error {
 		err := execStep(r, "a", func(ctx context.Context, once contract.Once) error {
 			close(hasBegun)
-			assert.Eventually(t, func() bool { return jobs.HasStopBegun(ctx) }, time.Minute, time.Millisecond)
+			require.Eventually(t, func() bool { return jobs.HasStopBegun(ctx) }, time.Minute, time.Millisecond)
 			return x.step("a")(ctx, once)
 		})
 		return cmp.Or(err, execStep(r, "b", func(ctx context.Context, once contract.Once) error {

@@ -141,7 +141,7 @@ func TestARetryRefusesWhileALaterJobRuns(t *testing.T) {
 		h := newOrderedFixture(t, newFixture(t), true)
 		h.park(t, "order")
 		h.sell(t, sale{Key: "order", Version: 2})
-		<-h.refund
+		require.NoError(t, <-h.refund)
 		_, err := h.outbox.Retry(t.Context(), model.Filter{})
 		require.ErrorContains(t, err, "overtaken")
 
@@ -150,7 +150,7 @@ func TestARetryRefusesWhileALaterJobRuns(t *testing.T) {
 		n, err := h.outbox.Retry(t.Context(), model.Filter{})
 		require.NoError(t, err)
 		require.Equal(t, 2, n)
-		<-h.refund
+		require.NoError(t, <-h.refund)
 		h.refund <- nil
 		advance(time.Second)
 		require.Equal(t, []int64{1, 2}, h.versions(t, "order"))
@@ -172,7 +172,7 @@ func TestARetriedEventWaitsForALaterJob(t *testing.T) {
 				h := newOrderedFixture(t, newFixture(t), true)
 				h.park(t, "order")
 				h.sell(t, sale{Key: "order", Version: 2})
-				<-h.refund
+				require.NoError(t, <-h.refund)
 				h.retryUnseen(t, row.accept...)
 				advance(3 * time.Second)
 				require.Empty(t, h.versions(t, "order"))

@@ -157,13 +157,6 @@ func sales(first, last int64) (facts []contract.Fact) {
 	return facts
 }
 
-func (n *node) queryInt(query string) (number int) {
-	require.NoError(n.t, n.sql.Read(n.t.Context(), func(ctx context.Context, db sqlconn.DBTX) error {
-		return db.QueryRowContext(ctx, query).Scan(&number)
-	}))
-	return number
-}
-
 func numbersBetween(first, last int64) (all []int64) {
 	for i := first; i <= last; i++ {
 		all = append(all, i)

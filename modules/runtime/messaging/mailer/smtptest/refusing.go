@@ -33,8 +33,8 @@ func StartRefusing(t testing.TB, command, refusal string) (addr string) {
 
 // replyToCommands serves a client until it leaves. A line that is no command belongs to the message.
 func replyToCommands(c *textproto.Conn, replies map[string]string) {
-	defer c.Close()
-	_ = c.PrintfLine("220 ready") // after an error, the next read fails too
+	defer func() { _ = c.Close() }() // the client may have closed it
+	_ = c.PrintfLine("220 ready")    // after an error, the next read fails too
 	for line, err := c.ReadLine(); err == nil; line, err = c.ReadLine() {
 		command, _, _ := strings.Cut(line, " ")
 		if reply, ok := replies[command]; ok {
