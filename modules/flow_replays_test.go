@@ -253,6 +253,10 @@ var replayCases = map[string]func(t *testing.T, x *trip){
 			require.NoError(t, x.operate(c.verb))
 			require.Contains(t, x.after(0, steps.Parked, "gone a b").Problem, "--force")
 			require.NoError(t, x.operate(c.verb+" --force"))
+			if c.verb == "cancel" {
+				require.Contains(t, x.after(0, steps.Parked, "gone a b").Problem, `the skipped step "gone"`)
+				require.NoError(t, x.operate("cancel --force"))
+			}
 			gone := x.after(5*time.Minute, c.want, c.attempts).Steps[0]
 			require.Equal(t, "do gone skipped", fmt.Sprint(gone, " ", gone.Status))
 		}

@@ -46,7 +46,8 @@ find out whether that step has had its effect. If not, you can cancel the run.`
 	flowsForceHelp = `
 
 With --force, the running code takes over a run that it does not fit. Recorded steps are matched by name, and do not
-run again. Those that the code does not ask for get the status skipped, and are not undone.
+run again. Those that the code does not ask for get the status skipped, and are not undone. So a cancellation parks
+a run with such steps: settle them by hand, and cancel it again.
 With --force, --parked also covers the runs that wait for another release.`
 )
 

@@ -99,7 +99,7 @@ func TestThePlanRefusesAndWarns(t *testing.T) {
 		refused("order.fee has another value on node b; node b has no backup.to")
 		tc.accepted = admin.AcceptedLosses{"backup.to"}
 		_, err = tc.expect("a", "b", false)
-		require.Regexp(t, "--accept order.fee$", errorHint(err))
+		require.Regexp(t, "--accept order.fee,backup.to$", errorHint(err))
 		tc.accepted = append(tc.accepted, "order.fee")
 		plan, err := tc.expect("a", "b", false)
 		require.NoError(t, err)

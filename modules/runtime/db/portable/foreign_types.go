@@ -34,8 +34,8 @@ func (t ColumnType) isPlainTime() bool {
 	return t.Name == "datetime" || slices.Contains([]typeFamily{familyTimestampTZ, familyTimestamp, familyDate}, familyByType[t.Name])
 }
 
-// CheckTypes refuses pending migrations that would leave a column with a type that SQLite mishandles. In a portable module, the time columns
-// of applied migrations count too, because the module writes and compares times in another form than their rows have.
+// CheckTypes refuses pending migrations that would leave a column with a type that SQLite mishandles. In a portable module, the time
+// columns of applied migrations count too, because the module writes and compares times in another form than their rows have.
 //
 // files must come from [RewriteForSQLite]. all has the names of the module's migrations in order, and pending those that have not run.
 //

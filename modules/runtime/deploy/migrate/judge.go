@@ -19,8 +19,8 @@ type Column struct {
 	Required, HasDefault, IsGenerated bool
 	// IsReadOnly is true for a column of a view that passes no write on to a table.
 	IsInView, IsReadOnly bool
-	// SQLite sets only TableID, Number, Size and Scale of the other fields. OwnType names a type of the same schema. Labels has the values of an enum, or the fields of a
-	// composite type, one in each line. HasSequence is true for a generated ID.
+	// SQLite sets only TableID, Number, Size and Scale of the other fields. OwnType names a type of the same schema. Labels has the
+	// values of an enum, or the fields of a composite type, one in each line. HasSequence is true for a generated ID.
 	OwnType, Labels string
 	HasSequence     bool
 	// IsOutside is true for a table of another schema. Table is then qualified.

@@ -93,9 +93,9 @@ func (c orderCheck) findLaterArrival(ctx context.Context, eventID string) (strin
 	return c.cfg.Ports.Admin.LaterArrival(ctx, eventID, key)
 }
 
-// askSubscriber completes found with what only the subscriber knows: it may be running a later event that the log has as open, or its
+// querySubscriber completes found with what only the subscriber knows: it may be running a later event that the log has as open, or its
 // response may have been lost.
-func (c orderCheck) askSubscriber(ctx context.Context, deliveries []model.Delivery, found []overtakers) (err error) {
+func (c orderCheck) querySubscriber(ctx context.Context, deliveries []model.Delivery, found []overtakers) (err error) {
 	var events []string
 	for i, o := range found {
 		if o.FirstOpen != "" {
@@ -136,7 +136,7 @@ func (r *Relay) FindOvertaken(ctx context.Context, parked []model.Delivery) (ove
 			return nil, err
 		}
 		askCtx, cancel := context.WithTimeout(ctx, orderCheckTimeout)
-		_ = check.askSubscriber(askCtx, deliveries, found) // a retry must work while the subscriber is down, and the sender checks again
+		_ = check.querySubscriber(askCtx, deliveries, found) // a retry must work while the subscriber is down, and the sender checks again
 		cancel()
 		for i, d := range deliveries {
 			by := found[i].Handled
@@ -211,7 +211,7 @@ func (s *sender) checkRetried(ctx context.Context, batch []*queuedDelivery) (ref
 	check := newOrderCheck(s.cfg, s.subscriber, s.recorder.results)
 	found, err := check.find(ctx, deliveries)
 	if err == nil {
-		err = check.askSubscriber(ctx, deliveries, found)
+		err = check.querySubscriber(ctx, deliveries, found)
 	}
 	if err != nil {
 		return nil, err
