@@ -119,21 +119,19 @@ func (a *actor) performForEachNumber(t *testing.T, verb string) {
 	}
 }
 
-// follow collects the events of the feeds until ctx ends.
+// follow collects the events of one replica's feed until ctx ends. It also gets those of the other replicas, which have not joined.
 func (a *actor) follow(ctx context.Context, following *sync.WaitGroup) {
-	for _, p := range a.programs {
-		feed := p.feed.Follow(ctx)
-		following.Go(func() {
-			for i := range feed {
-				a.mu.Lock()
-				a.watched = append(a.watched, fmt.Sprint(i.Number, " ", i.Cents))
-				a.mu.Unlock()
-			}
-		})
-	}
+	feed := a.programs[0].feed.Follow(ctx)
+	following.Go(func() {
+		for i := range feed {
+			a.mu.Lock()
+			a.watched = append(a.watched, fmt.Sprint(i.Number, " ", i.Cents))
+			a.mu.Unlock()
+		}
+	})
 }
 
-// awaitWatched waits until the feeds have yielded each event that the ledger has noted, and returns those events in a fixed order.
+// awaitWatched waits until the feed has yielded each event that the ledger has noted, and returns those events in a fixed order.
 func (a *actor) awaitWatched(t *testing.T) string {
 	t.Helper()
 	ledger := a.diary[len(a.diary)-1]

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -45,7 +46,7 @@ func TestEnvelopeRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e := &model.Event{
 			ID: rapid.StringN(1, 40, -1).Draw(t, "id"), Topic: rapid.StringN(1, 40, -1).Draw(t, "topic"),
-			Key: rapid.String().Draw(t, "key"), Version: rapid.Int64().Draw(t, "version"), Schema: rapid.Int().Draw(t, "schema"),
+			Key: tenancy.ListedKey(rapid.String().Draw(t, "key")), Version: rapid.Int64().Draw(t, "version"), Schema: rapid.Int().Draw(t, "schema"),
 			Time:  time.UnixMicro(rapid.Int64Range(0, 250_000_000_000_000_000).Draw(t, "time")).UTC(),
 			Trace: rapid.String().Draw(t, "trace"), Cause: rapid.String().Draw(t, "cause"),
 			Data: rapid.SliceOf(rapid.Byte()).Draw(t, "data"),

@@ -285,6 +285,7 @@ func TestOutageOfAllTenantsIsProbedByFew(t *testing.T) {
 				for i := range tenants {
 					h.sellAs(t, fmt.Sprint(i), salesOf(1, 1)...)
 				}
+				advance(0) // the first attempts are no probes
 				for range 3 {
 					sent.Store(0)
 					advance(10 * time.Second)

@@ -84,22 +84,23 @@ func (r replica) publish(count int) (texts []string) {
 	return texts
 }
 
-// requireExactly requires that each watcher receives the texts and nothing else, up to a last event that only the log has.
+// requireExactly requires that each watcher receives the texts, a last event that only the log has, and nothing else. Another node's copy
+// of the last event may overtake what the watcher's own node has yet to read.
 func (d skyDatabase) requireExactly(want []string, watchers ...<-chan string) {
 	d.t.Helper()
+	const last = "9: 0"
 	d.commit(9, "0")
-	for _, received := range watchers {
+	for i, received := range watchers {
 		var got []string
-		for isLast := false; !isLast; {
+		for len(got) <= len(want) || !slices.Contains(got, last) {
 			select {
 			case text := <-received:
 				got = append(got, text)
-				isLast = text == "9: 0"
 			case <-time.After(time.Minute):
-				require.FailNow(d.t, "the last event has not arrived", "got %q", got)
+				require.FailNow(d.t, "an event has not arrived", "watcher %d got %q", i, got)
 			}
 		}
-		require.ElementsMatch(d.t, want, got[:len(got)-1])
+		require.ElementsMatch(d.t, slices.Concat(want, []string{last}), got, "watcher %d", i)
 	}
 }
 
