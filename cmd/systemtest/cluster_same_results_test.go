@@ -38,7 +38,6 @@ func TestSplitChangesNoResult(t *testing.T) {
 				want[c.name], got[c.name] = c.want, send("GET", "/cases/"+c.name, "", "Shop", "acme")
 			}
 			require.Equal(t, want, got)
-			back.AwaitOutput("back.pointer_to_nil_pointer reply is lost or changed")
 			require.JSONEq(t, `"ada|acme||"`, send("POST", "/typed", `{"Case": "stored_user"}`, "Shop", "acme"), "a route may call for any user")
 
 			require.Equal(t, "|acme||", string(runBinary(t, "awkward", "observe", "--config", "none", "--data-dir", dir, "--node", "n1")))

@@ -96,6 +96,11 @@ var (
 	wasHandled  = contract.Topic[string]{Name: "back.handled", Schema: 1, Key: func(key string) string { return key }}
 )
 
+// lossyPatch loses a pointer to nil between nodes, which its tag allows.
+type lossyPatch struct {
+	Name **string `holon:"lossy"`
+}
+
 type undeclaredKey struct{}
 
 // describeContext returns the user, the tenant, a member of the baggage, and an undeclared value.
@@ -157,9 +162,9 @@ func awkwardValueCases() []awkwardCase {
 			at, err := call(ctx, time.Now().In(time.FixedZone("FAR", 9*3600+60)))
 			return at.Format("MST"), err
 		}).butPlain("FAR"),
-		newCase("pointer_to_nil_pointer", "true", echoRequest[**string], func(ctx context.Context, call callOf[**string]) (any, error) {
-			arrived, err := call(ctx, new(*string))
-			return arrived == nil, err
+		newCase("pointer_to_nil_pointer", "true", echoRequest[lossyPatch], func(ctx context.Context, call callOf[lossyPatch]) (any, error) {
+			arrived, err := call(ctx, lossyPatch{new(*string)})
+			return arrived.Name == nil, err
 		}).butPlain("false"),
 		newCase("shared_memory", "[2 1]", echoRequest[[]int], func(ctx context.Context, call callOf[[]int]) (any, error) {
 			sent := []int{2, 1}
@@ -220,7 +225,7 @@ func awkwardContextCases() []awkwardCase {
 			butPlain("ada|acme|" + strings.Repeat("x", 9000) + "|"),
 		contextCase("undeclared_value", "ada|acme||", func(ctx context.Context) context.Context {
 			return context.WithValue(ctx, undeclaredKey{}, "mine")
-		}).butPlain("ada|acme||mine"),
+		}),
 		contextCase("principal_in_new_context", "ada|||", func(ctx context.Context) context.Context {
 			return contract.WithPrincipal(context.Background(), contract.PrincipalOf(ctx))
 		}),
