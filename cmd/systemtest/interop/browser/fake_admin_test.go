@@ -205,7 +205,7 @@ func mapWithBrokers() clusterMap {
 		{"name": "partner", "module": "order", "kind": "webhook", "to": "https://partner.example/hooks", "topics": []string{"order.confirmed"}},
 		{"name": "warehouse", "module": "order", "kind": "kafka", "to": "shop.orders at kafka-1:9093", "topics": []string{"order.created"}},
 		{"name": "warehouse", "module": "user", "kind": "kafka", "to": "shop.orders at kafka-1:9093", "topics": []string{"user.created"},
-			"since": since, "reason": away + hostileMarkup, "dropped": 3},
+			"since": since, "reason": away + hostileMarkup, "backlog": 52, "max_backlog": 50},
 	}
 	p.Inlets = []object{{"name": "payments", "module": "order", "kind": "rabbitmq", "from": "queue payments", "topics": []string{"order.paid"},
 		"state": "receiving", "stored": 1200, "repeated": 2, "parked": 1, "ignored": 0}}

@@ -52,7 +52,7 @@ func TestMapOfBrokers(t *testing.T) {
 	b.saveScreenshot("brokers-outlet")
 
 	evalJS[any](b, "location.hash = '#/events'")
-	b.awaitText("main", "3 events dropped")
+	b.awaitText("main", "more than 50 events wait")
 	b.awaitText("main", "1,200")
 	b.saveScreenshot("brokers-events")
 	require.Zero(t, evalJS[int](b, "document.querySelectorAll('main img').length"))

@@ -26,7 +26,7 @@ func consoleLoginURL(t *testing.T, n *node) string {
 func TestRetryAndDropByKeyboard(t *testing.T) {
 	t.Parallel()
 	responses := adminResponses()
-	responses["/nodes/b/events/retry"] = object{"count": 52, "warning": "later events have been handled"}
+	responses["/nodes/b/events/retry"] = object{"count": 52}
 	responses["/nodes/b/events/drop"] = object{"count": 52}
 	responses["/nodes/b/events/cancel"] = object{"count": 1}
 	responses["/nodes/b/events/"+testEventID].(object)["deliveries"] = []object{{"subscriber": "mail.jobs", "state": "running"}}
@@ -47,7 +47,7 @@ func TestRetryAndDropByKeyboard(t *testing.T) {
 	b.saveScreenshot("retry")
 	b.tabTo("Retry 52")
 	b.press(kb.Enter)
-	b.awaitText("dialog", "52 deliveries are due at once. Warning: later events have been handled")
+	b.awaitText("dialog", "52 deliveries are due at once.")
 	b.press(kb.Escape)
 	b.awaitAbsent("dialog")
 
