@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"reflect"
+	"slices"
 
 	"holon/modules/broker"
 	"holon/modules/runtime/deploy/release"
@@ -100,6 +101,26 @@ func Forget(forget any) Option { return addHandler("Forget", "events", nil, forg
 // also needs a [Database].
 func ProvideState(constructor any) Option {
 	return adding(wiring.Contribute(kernel.StateProviders, constructor))
+}
+
+// DeletesAccounts declares that each event of a topic in the module's contract reports a deleted account. The event's key is the Subject of
+// the account's contract.Principal, which no later account may get. Every module of the program then erases the replies that
+// idempotency.Do has stored for that account, in all tenants. The module user has this part.
+func DeletesAccounts[E any](topic contract.Topic[E]) Option {
+	newJob := func(erase func(context.Context, string) error) delivery.Handler {
+		return delivery.OnPrepared(topic, func(ctx context.Context, e E) error { return erase(ctx, topic.Key(e)) }, nil)
+	}
+	isTopic := func(t contract.AnyTopic) bool { return t != nil && t.Info() == topic.Info() }
+	return func(m kernel.Module) kernel.Module {
+		switch {
+		case topic.Key == nil || !slices.ContainsFunc(m.Contract.Topics, isTopic):
+			return withError(m, "modules.DeletesAccounts takes a topic of the module's own contract whose Key is the account's ID, not %s", topic.Name)
+		case m.AccountDeletion != nil:
+			return withError(m, "modules.DeletesAccounts is given twice: keep one")
+		}
+		m.AccountDeletion = &kernel.AccountDeletion{Topic: topic, NewJob: newJob}
+		return m
+	}
 }
 
 // addNamedHandler is like addHandler, and lets a later release recognize the handler by the name of fn.

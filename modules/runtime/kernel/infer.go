@@ -30,6 +30,7 @@ func Complete(all []Module) []Module {
 		out[i].Needs = clients.needsOf(m, clients.offers[i])
 		out[i].Subscribers = activeSubscribers(all, m.Subscribers)
 		out[i] = withTenantSchedules(all, out[i], clients.offers[i])
+		out[i] = withReplyEraser(all, out[i], clients.offers[i])
 	}
 	return out
 }

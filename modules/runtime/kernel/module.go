@@ -54,6 +54,10 @@ type Module struct {
 	OnDemand          []OnDemand
 	Heritage          release.Heritage
 	Tenants           TenantParts
+	// AccountDeletion is nil for a module without modules.DeletesAccounts.
+	AccountDeletion *AccountDeletion
+	// ReplyEraser is the element of Subscribers that [Complete] has added to erase the stored replies of deleted accounts, or nil.
+	ReplyEraser *contract.Subscriber
 	// EnclosingSubscriber is the name of a subscriber while modules.Subscribe adds its handlers, and otherwise empty.
 	EnclosingSubscriber string
 }

@@ -166,6 +166,7 @@ func Storage(migrations fs.FS, adoptedSchema string) fx.Option {
 		wiring.ProvideToGroup("outboxes", func(o *delivery.Outbox) *delivery.Outbox { return o }),
 		wiring.ProvideToGroup("logs,flatten", sharedLogs),
 		wiring.ProvideToGroup("inlets", newModuleInlets),
+		wiring.Provide(func() *replyStoreSlot { return new(replyStoreSlot) }),
 		wiring.Default[*moduledb.DB](wiring.KeyOf[*idempotency.Store](), Replies(replies.New)),
 		wiring.Provide(func(owner enclosingModule, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (*moduledb.DB, error) {
 			files, err := migrationFiles(migrations)
@@ -210,10 +211,13 @@ func migrationFiles(migrations fs.FS) (fs.FS, error) {
 // Replies provides the module's store of replies. newStore runs only if a constructor of the module takes its result, so other modules
 // get no table for replies.
 func Replies(newStore func(*moduledb.DB, *slog.Logger) *replies.Store) fx.Option {
-	return wiring.Provide(func(db *moduledb.DB, releases *release.Store, lifecycle fx.Lifecycle, log *slog.Logger, owner enclosingModule, p Placement) *idempotency.Store {
+	return wiring.Provide(func(db *moduledb.DB, releases *release.Store, lifecycle fx.Lifecycle, log *slog.Logger, owner enclosingModule,
+		p Placement, slot *replyStoreSlot,
+	) *idempotency.Store {
 		s := newStore(db, log)
+		slot.store = s
 		releases.AddReplies(s)
-		if !mayShareKeysWithJobs(Module(owner), p.All) {
+		if !mayShareKeysWithJobs(Module(owner).withoutReplyEraser(), p.All) {
 			s.SkipClaims()
 		}
 		lifecycle.Append(fx.StartStopHook(s.Start, s.Stop))

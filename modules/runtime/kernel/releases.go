@@ -20,11 +20,12 @@ func Declare(all []Module) *release.Declarations {
 func declareWithBrokers(p Placement) *release.Declarations {
 	modules := make([]release.Module, len(p.All))
 	for i, m := range p.All {
+		m = m.withoutReplyEraser()
 		offer := wiring.InspectOptions(m.Implementation)
 		modules[i] = release.Module{
 			Name: m.Name, Contract: m.Contract, Subscribers: m.Subscribers, Heritage: m.Heritage, SharedCommits: m.SharedCommits,
 			Handlers: wiring.NotesOf[release.Handler](offer), Flows: wiring.NotesOf[release.Flow](offer), Brokers: p.brokersOf(m),
-			Values: wiring.NotesOf[contract.ContextValueInfo](offer), Tenants: tenantsIn(p.All, m),
+			Values: wiring.NotesOf[contract.ContextValueInfo](offer), Tenants: tenantsIn(p.All, m), ReplyEraser: m.ReplyEraser,
 		}
 		modules[i].Tenants.TopicsWithoutTenant = topicsWithoutTenant(p.All, m)
 	}

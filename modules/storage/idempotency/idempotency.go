@@ -32,7 +32,7 @@ type Store replies.Store
 // Do fails with status.Invalid if a key returns with another request or other context values, if one run of a method uses it twice (see
 // [contract.Once.For]), or if a request and a job that was given the request's Once both do the same work. It fails with status.Conflict
 // if the work is for an event that is over 30 days old, and no reply is stored. It also does so if the key has a reply from another
-// release, and Do cannot tell whether the request is the same.
+// release, and Do cannot tell whether the request is the same, or if the reply was erased (see [Store.Forget]).
 //
 // Never rename an operation, except together with its module: a repeat would miss the stored reply, and do the work again.
 //
@@ -47,4 +47,19 @@ func Do[Reply any](ctx context.Context, s *Store, operation string, once contrac
 // such as calls of other modules. It fails like Do for a key of another request, and for an old event.
 func Find[Reply any](ctx context.Context, s *Store, operation string, once contract.Once) (reply Reply, found bool, err error) {
 	return replies.Find[Reply](ctx, (*replies.Store)(s), operation, once)
+}
+
+// About says what the reply of [Do] is about, such as "patient/17", so that [Store.Forget] can erase the reply. A subject is any string,
+// and belongs to the request's tenant. A reply about "user/" and an account's ID is also erased when that account is deleted.
+//
+// Call About in Do's function, with that function's context. It panics for any other context. Without a key, it has no effect.
+func About(ctx context.Context, subjects ...string) { replies.About(ctx, subjects...) }
+
+// Forget erases the stored replies that are [About] any of the subjects, for the tenant of ctx. A repeat of their requests then fails with
+// status.Conflict "reply_erased", and does not run again.
+//
+// Call Forget in the transaction that deletes the data, after the DELETE. Outside a transaction, it begins and commits one. It fails under
+// contract.ContextValue.All, because a subject may mean another row in each tenant.
+func (s *Store) Forget(ctx context.Context, subjects ...string) error {
+	return (*replies.Store)(s).Forget(ctx, subjects...)
 }

@@ -46,6 +46,7 @@ func With(o Options) modules.Module {
 		modules.SharedCommits(),
 		modules.SharedByTenants(),
 		modules.Public(user.WasCreated, user.WasUpdated, user.WasDeleted),
+		modules.DeletesAccounts(user.WasDeleted),
 		modules.ProvideState(func(c *core.Core) events.StateProvider { return c.CurrentState }),
 		modules.Run(newSigningKeyInitializer),
 		modules.Run(newMailRunner),

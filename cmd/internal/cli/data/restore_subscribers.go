@@ -87,7 +87,7 @@ type subscriberAheadOfBackup struct {
 // the folder backupDir. The events can be counted only for a subscriber whose database is in dataDir.
 //
 // The result omits a restored subscriber to which events can safely be replayed. Such a subscriber changes only its own data, which
-// the restore resets.
+// the restore resets. It also omits one that erases stored replies, which does no harm to an account that returns.
 func (o unrestoredModules) subscribersAheadOfBackup(ctx context.Context, backupDir string, m backup.Manifest, dataDir string, now time.Time) (found []subscriberAheadOfBackup) {
 	for _, module := range o.program.Modules {
 		for _, s := range module.Subscribers {
@@ -96,7 +96,7 @@ func (o unrestoredModules) subscribersAheadOfBackup(ctx context.Context, backupD
 			a.Publishers = slices.DeleteFunc(slices.Clone(sources), func(source string) bool {
 				return source == module.Name || slices.Contains(o.modules, source) || !slices.Contains(m.Modules(), source)
 			})
-			if len(a.Publishers) == 0 || a.Restored && s.Replayable {
+			if len(a.Publishers) == 0 || module.IsReplyEraser(s) || a.Restored && s.Replayable {
 				continue
 			}
 			a.AtMost = len(sources) > 1

@@ -76,6 +76,7 @@ func (c *comparison) compareTopic(name string) {
 	}
 	before := c.last.Topics[name]
 	c.compareHandlers(name, to)
+	c.moveReplyErasers(to)
 	c.compareEvents(to, before, after)
 	c.compareRunKeys(name, to)
 	if stagesEvents(c.last, moduleOf(name)) != stagesEvents(c.next, moduleOf(to)) {
@@ -243,8 +244,7 @@ func (c *comparison) compareHandlers(lastName, topic string) {
 			}
 			gone = without(gone, []string{from})
 			added = without(added, []string{to})
-			c.add(Finding{Name: topic + ":" + from, Level: Handled, kind: handlerMoved, subject: topic, subscriber: from, successor: to,
-				Change: "the handler moves from " + from + " to " + to + ", and keeps its events"})
+			c.add(movedHandlerFinding(topic, from, to))
 		}
 	}
 	for _, from := range gone {
@@ -258,6 +258,20 @@ func (c *comparison) compareHandlers(lastName, topic string) {
 		}
 		c.add(f)
 	}
+}
+
+// moveReplyErasers lets the subscriber that erases the stored replies of a renamed module keep its events.
+func (c *comparison) moveReplyErasers(topic string) {
+	for _, to := range c.next.Topics[topic].replyErasers {
+		if from := renamingBetween(c.next, c.last).apply(to); from != to {
+			c.add(movedHandlerFinding(topic, from, to))
+		}
+	}
+}
+
+func movedHandlerFinding(topic, from, to string) Finding {
+	return Finding{Name: topic + ":" + from, Level: Handled, kind: handlerMoved, subject: topic, subscriber: from, successor: to,
+		Change: "the handler moves from " + from + " to " + to + ", and keeps its events"}
 }
 
 // onlyPartner returns the subscriber of added that makes a pair with from, if neither of the two makes a pair with any other.

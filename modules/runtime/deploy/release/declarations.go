@@ -16,6 +16,8 @@ type Module struct {
 	Name        string
 	Contract    contract.Contract
 	Subscribers []contract.Subscriber
+	// ReplyEraser is the subscriber that erases the stored replies of deleted accounts, or nil. It is not in Subscribers.
+	ReplyEraser *contract.Subscriber
 	Heritage    Heritage
 	// SharedCommits is true if the module declares modules.SharedCommits.
 	SharedCommits bool
@@ -98,6 +100,9 @@ type topicDeclaration struct {
 	Staged      bool     `json:"staged,omitempty"`
 	// Predecessors maps a subscriber to the one that it has named as its predecessor.
 	Predecessors map[string]string `json:"predecessors,omitempty"`
+	// replyErasers names the Module.ReplyEraser of each module that has one for the topic. holon adds these subscribers itself. So they are
+	// not stored, and a release that gains or loses one is the same release.
+	replyErasers []string
 }
 
 // hasOtherKeys reports whether the Key functions of two releases are known to differ.
@@ -127,6 +132,9 @@ func Declare(all []Module) *Declarations {
 	for _, m := range all {
 		for _, s := range m.Subscribers {
 			d.addSubscriber(m, s)
+		}
+		if m.ReplyEraser != nil {
+			d.addReplyEraser(*m.ReplyEraser)
 		}
 	}
 	d.digest = d.baseDigest()
@@ -201,6 +209,14 @@ func (d *Declarations) addSubscriber(m Module, s contract.Subscriber) {
 		if functions := functionNames(m.Handlers, name, s.Name); functions != "" {
 			setEntry(d.Functions, name, s.Name, functions)
 		}
+	}
+}
+
+func (d *Declarations) addReplyEraser(s contract.Subscriber) {
+	for _, t := range s.Topics {
+		topic := d.addTopic(t)
+		topic.replyErasers = append(topic.replyErasers, s.Name)
+		d.Topics[t.Info().Name] = topic
 	}
 }
 

@@ -81,7 +81,7 @@ func (m move) has(subscriber string) bool { return slices.Contains(m.Names, subs
 
 // ownName returns the subscriber that has the handler in a release, or else the current one.
 func (m move) ownName(d *Declarations) string {
-	subscribers := d.Topics[m.Topic].Subscribers
+	subscribers := slices.Concat(d.Topics[m.Topic].Subscribers, d.Topics[m.Topic].replyErasers)
 	if m.has(m.Current) && slices.Contains(subscribers, m.Current) {
 		return m.Current
 	}

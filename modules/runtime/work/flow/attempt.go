@@ -105,7 +105,7 @@ var (
 	// refusalCodes say that a request was understood and has had no effect.
 	refusalCodes = []status.Code{status.Malformed, status.Invalid, status.NotFound, status.Conflict, status.PreconditionFailed, status.TooLarge}
 	// doubtfulReasons come with those codes too, but the work may have been done.
-	doubtfulReasons = append([]string{"idempotency_key_expired"}, mismatchReasons...)
+	doubtfulReasons = append([]string{"idempotency_key_expired", "reply_erased"}, mismatchReasons...)
 	// mismatchReasons say that the key has a stored reply, which does not fit this attempt.
 	mismatchReasons = []string{"idempotency_key_reused", "reply_incompatible"}
 )

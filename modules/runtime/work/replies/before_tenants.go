@@ -30,13 +30,13 @@ func (b rowsBeforeTenants) mayExist(ctx context.Context) bool {
 	return b.now.Sub(time.Unix(b.history.TenantsSince, 0)) < jobTTL && b.db.Tenant().Of(ctx).ID != ""
 }
 
-// findReply returns the reply to r for the tenant of ctx, or sql.ErrNoRows.
+// findReply returns the reply to r for the tenant of ctx, or sql.ErrNoRows. An erased reply has no values, so it counts for every tenant.
 func (b rowsBeforeTenants) findReply(ctx context.Context, r request, find rowFinder) (storedReply, error) {
 	if !b.mayExist(ctx) {
 		return storedReply{}, sql.ErrNoRows
 	}
 	row, _, err := r.findOwnReply(b.history.Subject(contract.PrincipalOf(ctx)), find)
-	if err == nil && !b.isOfTenant(ctx, row.hashes) {
+	if err == nil && !row.isErased() && !b.isOfTenant(ctx, row.hashes) {
 		err = sql.ErrNoRows
 	}
 	return row, err

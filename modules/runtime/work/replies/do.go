@@ -30,6 +30,9 @@ const (
 	jobTTL      = MaxAge
 )
 
+// postdating is added to the time of a row that must last for jobTTL.
+const postdating = jobTTL - TTL
+
 var (
 	errKeyReused = status.New(status.Invalid, "idempotency_key_reused", "this Idempotency-Key was used for another request").
 			With(status.DetailHint, "use a new key for a new request; in a module, give each part of a request its own key with Once.For")
@@ -69,10 +72,13 @@ func Do[Reply any](ctx context.Context, s *Store, operation string, once contrac
 		return findReply[Reply](ctx, s, subject, operation, once)
 	}
 	writeErr := s.queries.Write(writeflag.RunsTwiceInTests.Set(ctx), func(ctx context.Context, _ statements) (err error) {
-		if reply, err = change(ctx); err != nil || once.Key == "" {
+		tags := &tagList{store: s, subject: subject, hasKey: once.Key != ""}
+		reply, err = change(context.WithValue(ctx, tagListKey{}, tags))
+		tags.close()
+		if err != nil || once.Key == "" {
 			return err
 		}
-		return s.put(ctx, subject, operation, once, reply)
+		return s.put(ctx, subject, operation, once, reply, tags)
 	})
 	if writeErr == nil {
 		return reply, false, nil
@@ -122,6 +128,8 @@ func findReply[Reply any](ctx context.Context, s *Store, subject, operation stri
 		return reply, false, nil
 	case err != nil:
 		return reply, false, err
+	case stored.isErased():
+		return reply, false, errErased
 	case !bytes.Equal(stored.fingerprint, once.Fingerprint):
 		return reply, false, errKeyReused
 	}

@@ -220,7 +220,7 @@ func TestCleanup(t *testing.T) {
 	f := newFixture(t)
 	require.NoError(t, f.queries.Write(t.Context(), func(ctx context.Context, q statements) (err error) {
 		for i := 0; i < 2*cleanupBatchSize+1 && err == nil; i++ {
-			err = f.put(ctx, contract.PrincipalOf(ctx).Subject, "till.sell", contract.Once{Key: fmt.Sprint(i)}, i)
+			err = f.put(ctx, contract.PrincipalOf(ctx).Subject, "till.sell", contract.Once{Key: fmt.Sprint(i)}, i, new(tagList))
 		}
 		return err
 	}))

@@ -6,5 +6,7 @@
 //     how other releases of the program have made the same call.
 //   - key_sets.go keeps the keys of clients and of background work apart, and before_tenants.go finds the rows from before a module had
 //     tenants.
+//   - erase.go removes the content of a reply. [Store.Forget] (about.go) finds the replies by their tags, and [Store.EraseAccount]
+//     (deleted_accounts.go) by their user.
 //   - stored_work.go shows the replies to a deploy.
 package replies

@@ -24,6 +24,8 @@ type storedReply struct {
 	hasHashes           bool
 }
 
+func (row storedReply) isErased() bool { return bytes.HasPrefix(row.answer, []byte(erasedMark)) }
+
 // scanReply reads the result of findSQL.
 func scanReply(result *sql.Row) (row storedReply, _ error) {
 	var column []byte
@@ -73,7 +75,7 @@ func (r request) owns(row storedReply) bool {
 		return r.source != keyscope.Background
 	case first.Source != keyscope.Unknown:
 		return r.source == first.Source || r.source == keyscope.Unknown
-	case r.source != keyscope.Background:
+	case r.source != keyscope.Background, row.isErased():
 		return true
 	}
 	return (r.eventTime == 0 || !row.hasHashes) && bytes.Equal(row.fingerprint, r.fingerprint)

@@ -36,8 +36,12 @@ var migrationFiles embed.FS
 type Store struct {
 	queries *moduledb.Queries[statements]
 	db      *moduledb.DB
+	// readCommitted is for reads of many rows.
+	readCommitted *moduledb.Queries[sqlconn.DBTX]
+	// forTable returns a statement for the store's table.
+	forTable func(string) string
 	// These are the constants of the same names, for the store's table.
-	findSQL, putSQL, claimSQL, countClaimsSQL, countEarlierClaimsSQL string
+	findSQL, putSQL, claimSQL, countClaimsSQL, countEarlierClaimsSQL, eraseSQL string
 	// readDurable runs a read that sees only data that will survive a failover of the database.
 	readDurable func(context.Context, func(context.Context, statements) error) error
 	log         *slog.Logger
@@ -53,6 +57,8 @@ type Store struct {
 	now         func() time.Time
 	stopCleanup context.CancelFunc
 	cleanup     sync.WaitGroup
+	// accountDeleted wakes followDeletions.
+	accountDeleted chan struct{}
 }
 
 // statements are the store's statements, prepared on one connection or pool.
@@ -103,9 +109,11 @@ func newStore(db *moduledb.DB, table string, hasHashes bool, log *slog.Logger) *
 	}
 	find := findSQL
 	put := putSQL
+	erase := eraseSQL
 	if !hasHashes {
 		find = strings.Replace(findSQL, "hashes", "NULL", 1)
 		put = putWithoutHashesSQL
+		erase = strings.Replace(eraseSQL, ", hashes = NULL", "", 1)
 	}
 	queries := moduledb.Bind(db, func(ctx context.Context, c sqlconn.DBTX) (q statements, err error) {
 		for text, into := range map[string]**sql.Stmt{find: &q.find, removeExpiredSQL: &q.removeExpired} {
@@ -116,11 +124,15 @@ func newStore(db *moduledb.DB, table string, hasHashes bool, log *slog.Logger) *
 		return q, err
 	})
 	s := &Store{queries: queries, db: db, readDurable: queries.Read, log: log, now: time.Now, table: table, removedFields: func(reflect.Type) []string { return nil }}
+	s.readCommitted = moduledb.BindReadCommitted(db, func(_ context.Context, c sqlconn.DBTX) (sqlconn.DBTX, error) { return c, nil })
+	s.accountDeleted = make(chan struct{}, 1)
+	s.forTable = forTable
 	s.hasHashes = hasHashes
 	s.history = func() History { return History{} }
 	s.findSQL = forTable(find)
 	s.countEarlierClaimsSQL = forTable(countEarlierClaimsSQL)
 	s.putSQL = forTable(put)
+	s.eraseSQL = forTable(erase)
 	s.claimSQL = forTable(claimSQL)
 	s.countClaimsSQL = forTable(countClaimsSQL)
 	if db.Shared() {
@@ -136,8 +148,8 @@ func newStore(db *moduledb.DB, table string, hasHashes bool, log *slog.Logger) *
 var errDuplicateKey = status.New(status.Unavailable, "", "another request with this Idempotency-Key is being rolled back; try again").
 	With(status.DetailRetryAfter, "1")
 
-// put stores a reply in the transaction of ctx. The transaction fails with errDuplicateKey if the key has one.
-func (s *Store) put(ctx context.Context, subject, operation string, once contract.Once, reply any) error {
+// put stores a reply with its claims and tags, in the transaction of ctx. The transaction fails with errDuplicateKey if the key has a reply.
+func (s *Store) put(ctx context.Context, subject, operation string, once contract.Once, reply any, tags *tagList) error {
 	r := s.requestOf(ctx, once)
 	subject, err := s.freeSubject(ctx, r, subject, operation, once.Key)
 	if err != nil {
@@ -152,7 +164,7 @@ func (s *Store) put(ctx context.Context, subject, operation string, once contrac
 	hashes, claims := r.hashes(reflect.TypeOf(reply))
 	createdAt := now
 	if r.eventTime != 0 {
-		createdAt = now.Add(jobTTL - TTL) // a row lasts longer by being postdated
+		createdAt = now.Add(postdating)
 	}
 	args := []any{subject, operation, tenancy.ListedKey(once.Key), fingerprint, string(hashes.AppendTrailer(encoded)), createdAt.UnixMicro()}
 	if s.hasHashes {
@@ -160,15 +172,25 @@ func (s *Store) put(ctx context.Context, subject, operation string, once contrac
 	}
 	args = append(args, now.Add(-TTL).UnixMicro())
 	err = storage.ExecOne(ctx, moduledb.SQL(s.db), errDuplicateKey, s.putSQL, args...)
-	if err != nil || s.skipsClaims || len(fingerprint) == 0 {
+	if err != nil {
 		return err
 	}
+	if s.skipsClaims || len(fingerprint) == 0 {
+		claims = nil
+	}
 	for _, call := range claims {
-		if err := s.claim(ctx, operation, once.Key, strconv.FormatUint(call, 16), r); err != nil {
+		if err := s.claim(ctx, operation, once.Key, strconv.FormatUint(call, 16), r, now); err != nil {
 			return err
 		}
 	}
-	return nil
+	if len(tags.about) == 0 {
+		return nil
+	}
+	if len(claims) > 0 {
+		createdAt = now.Add(postdating)
+	}
+	ref := replyRef{Subject: tenancy.PlainKey(subject), Key: tenancy.ListedKey(once.Key), StoredAt: now.UnixMicro(), Source: r.source}
+	return s.putTags(ctx, tags, operation, ref, createdAt)
 }
 
 // freeSubject returns the subject under which r stores its reply. It reads in the transaction of ctx, and fails with errDuplicateKey if it
@@ -225,19 +247,22 @@ func (s *Store) SetHistory(calls func() History, removedFields func(reflect.Type
 // SkipClaims saves the second row of each key. It is called before the start, for a module that no job can reach with a request's key.
 func (s *Store) SkipClaims() { s.skipsClaims = true }
 
+// claimPrefix and the idempotency key are a claim's subject. No user or module has such a subject.
+const claimPrefix = "module::"
+
 // claim records whether a request or a job has done the work, and fails the transaction of ctx if the other has. That happens if a request
 // passes its Once both to a call and to a job, because the two have separate sets of keys. Only the fingerprint shows that the job's key is
 // the request's. A job's own key has none, or another, so a client who guesses it cannot block the job.
 //
-// A claim's subject is the idempotency key, after a prefix that no user or module has. Its key is the hash of the call.
-func (s *Store) claim(ctx context.Context, operation, key, call string, r request) error {
+// A claim's key is the hash of the call. now is the time at which the reply is stored.
+func (s *Store) claim(ctx context.Context, operation, key, call string, r request, now time.Time) error {
 	db := moduledb.SQL(s.db)
-	subject, err := s.db.Tenant().Key(ctx, "a keyed request", "module::"+key)
+	subject, err := s.db.Tenant().Key(ctx, "a keyed request", claimPrefix+key)
 	if err != nil {
 		return err
 	}
 	kind := "request"
-	expiredBefore := s.now().Add(-TTL).UnixMicro()
+	expiredBefore := now.Add(-TTL).UnixMicro()
 	if r.eventTime != 0 { // if the job or a request has called Do itself, there is no call to compare, so any claim with the key counts
 		kind = "job"
 		var claims int
@@ -252,7 +277,7 @@ func (s *Store) claim(ctx context.Context, operation, key, call string, r reques
 		return err
 	}
 	return storage.ExecOne(ctx, db, errKeyClaimed, s.claimSQL, subject, operation, call, r.fingerprint, kind,
-		s.now().Add(jobTTL-TTL).UnixMicro(), expiredBefore)
+		now.Add(postdating).UnixMicro(), expiredBefore)
 }
 
 // Expired replies are removed every cleanupInterval. cleanupBatchSize limits how many one transaction removes, so that the cleanup does
@@ -262,14 +287,20 @@ const (
 	cleanupBatchSize = 500
 )
 
-// Start begins to remove expired replies in the background, until Stop is called.
+// Start begins to remove expired replies and those of deleted accounts in the background, until Stop is called.
 func (s *Store) Start(ctx context.Context) error {
 	ctx, s.stopCleanup = context.WithCancel(write.MarkFreeing(context.WithoutCancel(ctx)))
 	s.cleanup.Go(func() {
-		s.removeExpired(ctx)
-		wake.Every(ctx, cleanupInterval, s.removeExpired)
+		s.cleanUp(ctx)
+		wake.Every(ctx, cleanupInterval, s.cleanUp)
 	})
+	s.cleanup.Go(func() { s.followDeletions(ctx) })
 	return nil
+}
+
+func (s *Store) cleanUp(ctx context.Context) {
+	s.eraseLateReplies(ctx, jobTTL) // first, because a deletion may have expired while no node was running
+	s.removeExpired(ctx)
 }
 
 // Stop ends the background work, and waits for it.
