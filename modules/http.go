@@ -9,6 +9,7 @@ import (
 
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
+	"holon/transport/contract"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
@@ -53,6 +54,9 @@ type HTTP struct {
 	// always gets that header.
 	Access       web.Access
 	ForwardToken bool
+	// Tenant is like that of a [web.Route], and applies to every request that reaches the handler. Any Param stands for the first segment
+	// after Prefix, which stays in the path.
+	Tenant contract.TenantRule
 	// Timeout limits how long the handler may send nothing, before or during a response. Zero means the setting
 	// gateway.request_timeout. MaxBody limits the size of a request body in bytes. Zero means the setting gateway.max_upload.
 	Timeout time.Duration

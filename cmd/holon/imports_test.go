@@ -62,8 +62,11 @@ var optionalModules = []string{"holon/modules/user/userfx", "holon/modules/user/
 
 var rules = []importRule{
 	{packages: "holon/transport/contract", onlyStdlib: true, why: "every contract imports it",
-		except: []string{"holon/transport/status", "holon/transport/runtime/encoding/fields", "holon/transport/runtime/calls/callctx"}},
+		except: []string{"holon/transport/status", "holon/transport/runtime/encoding/fields", "holon/transport/runtime/calls/callctx",
+			"holon/transport/runtime/calls/tenantroles"}},
 	{packages: "holon/transport/runtime/calls/callctx", onlyStdlib: true, why: "package contract imports it"},
+	{packages: "holon/transport/runtime/calls/tenantroles", onlyStdlib: true, except: []string{"holon/transport/runtime/calls/callctx"},
+		why: "package contract imports it"},
 	{packages: "holon/transport/runtime/causes", onlyStdlib: true, why: "package status imports it"},
 	{packages: "holon/transport/runtime/encoding/fields", onlyStdlib: true, why: "package contract imports it"},
 	{packages: "holon/transport/status", onlyStdlib: true, except: []string{"holon/transport/runtime/causes",

@@ -14,6 +14,7 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/calls/tenantroles"
 	"holon/transport/status"
 )
 
@@ -33,6 +34,15 @@ func Client[S any](n *Node, module string, caller contract.Caller) S {
 func As(t *testing.T, subject string, roles ...string) context.Context {
 	t.Helper()
 	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: subject, Roles: roles})
+}
+
+// AsMember is like [As], for a member of a tenant who has the roles there. The context has that tenant, as after a route with a
+// contract.TenantRule. v is the value of modules.TenantDirectory.
+func AsMember[T any](t *testing.T, v contract.ContextValue[T], tenant T, subject string, roles ...string) context.Context {
+	t.Helper()
+	ctx, err := v.With(t.Context(), tenant)
+	require.NoError(t, err)
+	return contract.WithPrincipal(ctx, contract.Principal{Subject: subject, Roles: tenantroles.Add(ctx, v.Name, nil, roles)})
 }
 
 // Refused fails the test unless err has the given code and a message. If name is not empty, it must also equal [status.Error.Name].

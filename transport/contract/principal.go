@@ -19,7 +19,8 @@ type Principal struct {
 	// Subject is the user's ID. For a user of an external token issuer it is "<issuer's name>|<subject at the issuer>", which never
 	// equals the ID of an account.
 	Subject string `json:"subject"`
-	// Roles are the roles that the user had when the token was issued.
+	// Roles are the roles that the user had when the token was issued. A [TenantRule] adds entries that begin with "@tenant:", which
+	// [ContextValue.HasRole] reads.
 	Roles []string `json:"roles,omitempty"`
 	// Scopes are the scopes for which the token or the API key was issued. A token without scopes may do everything that its user may
 	// do.

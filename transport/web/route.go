@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"time"
 
+	"holon/transport/contract"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/status"
 )
@@ -50,6 +51,9 @@ type Route struct {
 	MaxBody int64
 	// Roles restricts a SignedIn route to callers who have at least one of them; others get 403. An admin passes only if "admin" is listed.
 	Roles []string
+	// Tenant says how a request names its tenant, and which of its members may send it. holon checks that, and sets the tenant in the
+	// context. The input needs no field for the rule's path parameter. The program needs a modules.TenantDirectory.
+	Tenant contract.TenantRule
 	// NeedsToken makes the request's token available to the handler, through TokenOf.
 	NeedsToken bool
 	// Yields makes the route optional: after a conflict, the route is left out instead of failing the start, and the log says so. The
@@ -84,7 +88,7 @@ func (r Route) withInput(input reflect.Type) httpapi.Route {
 		Method: r.Method, Path: r.Path, ID: r.ID, Summary: r.Summary, About: r.About, Access: r.Access,
 		Knows: r.Knows, Alone: r.Alone, Scope: r.Scope, NeedsClient: r.NeedsClient, AdmitsDevices: r.AdmitsDevices, Keyed: r.Keyed,
 		Status: r.Status, Codes: r.Codes, Timeout: r.Timeout, MaxBody: r.MaxBody, Roles: r.Roles, NeedsToken: r.NeedsToken,
-		Yields: r.Yields, Lenient: r.Lenient,
+		Yields: r.Yields, Lenient: r.Lenient, Tenant: httpapi.TenantRuleOrNil(r.Tenant),
 		HasJSONInput: isJSON(input),
 	}
 }

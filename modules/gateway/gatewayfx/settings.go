@@ -140,7 +140,7 @@ func (s *Settings) limits() httpapi.Limits {
 func (s *Settings) Routing() edge.Routing {
 	to := edge.Routing{Routes: s.Routes, CORS: s.CORS}
 	for _, r := range s.RateLimits {
-		to.Limits = append(to.Limits, guard.Rule{Policy: r.policy(), For: r.For, ByAddress: r.By == byAddress})
+		to.Limits = append(to.Limits, guard.Rule{Policy: r.policy(), For: r.For, ByAddress: r.By == byAddress, ByTenant: r.By == byTenant})
 	}
 	return to
 }
@@ -172,7 +172,7 @@ type RateLimit struct {
 	Per      time.Duration `yaml:"per" help:"length of the period"`
 	Burst    int           `yaml:"burst" help:"number of requests that a client may make at once after a pause; 0 means the value of requests"`
 	For      []string      `yaml:"for" help:"requests that the limit applies to; module:NAME, route:ID, service:NAME, write, read or anonymous; empty means all; a request counts against the first limit that matches"`
-	By       string        `yaml:"by" help:"how requests are grouped for counting; client means by API key, else by user, else by address; address means always by address"`
+	By       string        `yaml:"by" help:"how requests are grouped for counting; client means by API key, else by user, else by address; address means always by address; tenant means all members of a tenant together, in addition to the first other limit that matches"`
 }
 
 // Defaults sets the default values, before the configuration is read.
@@ -181,6 +181,7 @@ func (r *RateLimit) Defaults() { r.Per, r.By = time.Minute, byClient }
 const (
 	byClient  = "client"
 	byAddress = "address"
+	byTenant  = "tenant"
 )
 
 func (r *RateLimit) policy() limit.Policy {
@@ -199,7 +200,7 @@ func validateRateLimits(all []RateLimit) error {
 			errs = append(errs, configs.Invalid(at+".name", "is %q, which another rate limit already uses", r.Name))
 		}
 		seen[r.Name] = true
-		errs = append(errs, configs.OneOf(at+".by", r.By, byClient, byAddress))
+		errs = append(errs, configs.OneOf(at+".by", r.By, byClient, byAddress, byTenant))
 		for _, selector := range r.For {
 			if !guard.IsValidRateLimitSelector(selector) {
 				errs = append(errs, configs.Invalid(at+".for", "must be module:NAME, route:ID, service:NAME, write, read, anonymous or *, not %q", selector))

@@ -13,6 +13,7 @@ import (
 	"github.com/Masterminds/semver/v3"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"holon/transport/contract"
 	"holon/transport/web"
 )
 
@@ -23,6 +24,7 @@ type HTTP struct {
 	Health                          string
 	Access                          web.Access
 	ForwardToken                    bool
+	Tenant                          contract.TenantRule
 	Timeout                         time.Duration
 	MaxBody                         int64
 	MaxRequests                     int
@@ -42,6 +44,14 @@ func (h *HTTP) Prefixes() (all []string) {
 		all = append(all, "/"+service+"/")
 	}
 	return all
+}
+
+// PrefixInHandler returns what the handler gets of Prefix.
+func (h *HTTP) PrefixInHandler() string {
+	if h.Strip {
+		return "/"
+	}
+	return h.Prefix
 }
 
 // maxRequests returns the limit on the handler's concurrent requests, or 0 for the default.
@@ -91,6 +101,8 @@ func (h *HTTP) validate(module string) error {
 		return fmt.Errorf("module %q: GRPC must list full names of services, such as helloworld.Greeter, not %q", module, h.GRPC)
 	case h.Strip && len(h.GRPC) > 0:
 		return fmt.Errorf("module %q: Strip cannot be set with GRPC: use http.StripPrefix for the handler's other paths", module)
+	case h.Tenant.Param != "" && len(h.GRPC) > 0:
+		return fmt.Errorf("module %q: the paths of GRPC cannot name a tenant: give Tenant ByHost instead of Param", module)
 	case !strings.HasPrefix(h.Prefixes()[0], "/") || !strings.HasSuffix(h.Prefixes()[0], "/"):
 		return fmt.Errorf("module %q: Prefix must begin and end with a slash, such as /%s/, not %q", module, module, h.Prefix)
 	case h.Strip && h.Prefix == "/":

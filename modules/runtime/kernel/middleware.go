@@ -126,12 +126,21 @@ func (mw moduleMiddleware) eventMiddleware() ([]message.HandlerMiddleware, error
 
 func (mw moduleMiddleware) wrapHTTPRoutes(s httpapi.Surface) (_ httpapi.Surface, err error) {
 	s.Middleware, err = joinMiddleware(mw.Name, mw.Owner.ProgramMiddleware.Routes, concat(mw.Routes, markRequests(mw.tenant())))
+	s.MiddlewareKeepsTenant = !mw.hasRouteMiddleware()
 	return s, err
 }
 
 func (mw moduleMiddleware) wrapHandler(h http.Handler) (http.Handler, error) {
 	all, err := joinMiddleware(mw.Name, mw.Owner.ProgramMiddleware.Routes, concat(mw.Routes, markRequests(mw.tenant())))
-	return adapter.Wrap(h, mw.tenant(), all...), err
+	if rule := httpapi.TenantRuleOrNil(mw.Owner.HTTP.Tenant); rule != nil {
+		all = slices.Insert(all, 0, httpapi.RequireTenantRule(ProgramTenants(mw.Placement.All).Name(), rule))
+	}
+	return adapter.Wrap(h, mw.tenant(), !mw.hasRouteMiddleware(), all...), err
+}
+
+// hasRouteMiddleware reports whether the program or the module has put middleware around the module's routes.
+func (mw moduleMiddleware) hasRouteMiddleware() bool {
+	return len(mw.Owner.ProgramMiddleware.Routes) > 0 || len(mw.Routes) > 0
 }
 
 // joinMiddleware returns the program's middleware followed by the module's own. It fails if an entry is nil.

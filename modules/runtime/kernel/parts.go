@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"context"
 	"embed"
 	"errors"
@@ -131,14 +132,15 @@ func newEventLog(db *moduledb.DB, releases *release.Store) *eventlog.Log {
 }
 
 func joinSurfaces(a, b httpapi.Surface) httpapi.Surface {
-	if a.Routes != nil {
-		second := b.Routes
-		b.Routes = func(api *web.API) {
-			a.Routes(api)
-			second(api)
+	joined := httpapi.Surface{Module: b.Module, Directory: cmp.Or(a.Directory, b.Directory)}
+	joined.Routes = func(api *web.API) {
+		for _, s := range []httpapi.Surface{a, b} {
+			if s.Routes != nil {
+				s.Routes(api)
+			}
 		}
 	}
-	return b
+	return joined
 }
 
 // PlainHandler serves the http.Handler that the module provides.

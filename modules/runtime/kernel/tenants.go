@@ -20,6 +20,8 @@ type TenantParts struct {
 	// Declared has an element for each part modules.Tenant or modules.FirstTenant.
 	Declared []release.Tenants
 	IsShared bool
+	// Directories counts the parts modules.TenantDirectory.
+	Directories int
 	// SharedTables has the arguments of modules.SharedTables.
 	SharedTables []string
 	Sources      inlets.TenantSources

@@ -120,6 +120,21 @@ func (g *Guard) AdmitDevice(h http.Header, route *httpapi.RouteInfo, device stri
 	return g.countRequest(h, dest, func(*Rule) limit.ClientKey { return limit.ClientKeyFromID("device", device) })
 }
 
+// AdmitMember counts a member's request to a module's route against the rate limit of the tenant.
+func (g *Guard) AdmitMember(h http.Header, r *http.Request, route *httpapi.RouteInfo, principal contract.Principal, tenant string) error {
+	return g.countForTenant(h, &requestDestination{module: route.Module, route: route.ID, class: requestPriority(r, principal)}, tenant)
+}
+
+// AdmitProxiedMember is like AdmitMember, for a module that is an http.Handler.
+func (g *Guard) AdmitProxiedMember(h http.Header, r *http.Request, c *routes.CompiledRoute, principal contract.Principal, tenant string) error {
+	return g.countForTenant(h, proxiedRequestDestination(c, proxiedRequestPriority(r, c, principal)), tenant)
+}
+
+func (g *Guard) countForTenant(h http.Header, dest *requestDestination, tenant string) error {
+	dest.isForTenant = true
+	return g.countRequest(h, dest, func(*Rule) limit.ClientKey { return limit.ClientKeyFromID("tenant", tenant) })
+}
+
 // Enter applies the concurrency limit to a module's route, if Params.LimitModules is set. Routes that call no module are exempt.
 func (g *Guard) Enter(ctx context.Context, r *http.Request, route *httpapi.RouteInfo, principal contract.Principal) (func(int), error) {
 	if route.Alone || !g.params.LimitModules {
@@ -157,8 +172,12 @@ func (g *Guard) countRequest(h http.Header, dest *requestDestination, clientUnde
 	rule := &rules.rules[i]
 	gateways := max(g.params.Gateways(), 1)
 	v := g.rates.TakeToken(rule.Policy, clientUnder(rule), gateways, g.params.Now())
-	h["Ratelimit-Policy"] = []string{rules.headers[i]}
-	h["Ratelimit"] = []string{v.Header(rule.Policy.Name)}
+	if !rule.ByTenant { // a tenant's limit is listed after the client's
+		delete(h, "Ratelimit-Policy")
+		delete(h, "Ratelimit")
+	}
+	h["Ratelimit-Policy"] = append(h["Ratelimit-Policy"], rules.headers[i])
+	h["Ratelimit"] = append(h["Ratelimit"], v.Header(rule.Policy.Name))
 	if v.Allowed {
 		return nil
 	}
@@ -168,6 +187,9 @@ func (g *Guard) countRequest(h http.Header, dest *requestDestination, clientUnde
 	share := ""
 	if gateways > 1 {
 		share = "this gateway's share (1 of " + strconv.Itoa(gateways) + ") of "
+	}
+	if rule.ByTenant {
+		share += "the tenant's "
 	}
 	return status.New(status.Exhausted, "rate_limited", "this is over %s%d requests in %s", share, rule.Policy.Requests, rule.Policy.Per).
 		With(status.DetailRetryAfter, limit.FormatRetryAfter(v.RetryAfter))
@@ -226,9 +248,17 @@ var (
 func (g *Guard) RateLimitNames(c *routes.CompiledRoute) (names string) {
 	rules := g.rules.Load()
 	var seen []string
-	for _, class := range []limit.PriorityClass{limit.Write, limit.Read, limit.Anonymous} {
-		if i := rules.matchingRuleIndex(proxiedRequestDestination(c, class)); i >= 0 && !slices.Contains(seen, rules.rules[i].Policy.Name) {
+	add := func(dest *requestDestination) {
+		if i := rules.matchingRuleIndex(dest); i >= 0 && !slices.Contains(seen, rules.rules[i].Policy.Name) {
 			seen = append(seen, rules.rules[i].Policy.Name)
+		}
+	}
+	for _, class := range []limit.PriorityClass{limit.Write, limit.Read, limit.Anonymous} {
+		dest := proxiedRequestDestination(c, class)
+		add(dest)
+		if c.Tenant != nil && class != limit.Anonymous {
+			dest.isForTenant = true
+			add(dest)
 		}
 	}
 	return strings.Join(seen, ", ")

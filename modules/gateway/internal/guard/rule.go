@@ -19,6 +19,9 @@ type Rule struct {
 	For []string
 	// ByAddress counts requests by the client's address, even if the client is authenticated.
 	ByAddress bool
+	// ByTenant counts the requests of all members of a tenant together. A request counts against the first such limit that matches, and
+	// also against the first of the others.
+	ByTenant bool
 }
 
 // requestDestination describes where a request goes. The gateway uses it to find the rate limit that applies to the request.
@@ -30,6 +33,8 @@ type requestDestination struct {
 	// request applies.
 	policy string
 	class  limit.PriorityClass
+	// isForTenant selects the rate limits with ByTenant, instead of the others.
+	isForTenant bool
 }
 
 // matches reports whether a rate limit's selector, such as "module:shop" or "write", covers the request.
@@ -69,7 +74,10 @@ func newRateLimitRules(all []Rule) *rateLimitRules {
 func (r *rateLimitRules) matchingRuleIndex(dest *requestDestination) int {
 	for i := range r.rules {
 		rule := &r.rules[i]
-		if dest.policy != "" {
+		if rule.ByTenant != dest.isForTenant {
+			continue
+		}
+		if dest.policy != "" && !dest.isForTenant {
 			if rule.Policy.Name == dest.policy {
 				return i
 			}

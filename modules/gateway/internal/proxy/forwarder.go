@@ -127,7 +127,7 @@ func (f *forwarder) withCancellation(r *http.Request, st *requestState) (context
 	if st.upstream.isStream {
 		stopOnDrain = httpapi.OnDrain(r.Context(), func() { cancel(errGatewayStopping) })
 	}
-	stopReauthorizing := f.authorizer.reauthorize(r, cancel)
+	stopReauthorizing := f.authorizer.reauthorize(r, st.tenantAccess, cancel)
 	if body := st.upstream.body; body != nil {
 		body.idleTimer = st.idleTimer
 	}
@@ -283,7 +283,9 @@ func (f *forwarder) beginResponse(st *requestState, code int, header http.Header
 
 // recordHandlerReport records the tenant that a module's handler reports in its response, and with usePattern also the pattern of its route.
 func recordHandlerReport(w http.ResponseWriter, route *routes.CompiledRoute, response http.Header, usePattern bool) {
-	httpapi.SetTenant(w, adapter.ReportedTenant(response))
+	if tenant := adapter.ReportedTenant(response); tenant != "" { // a shared module reports none, even if its rule has set one
+		httpapi.SetTenant(w, tenant)
+	}
 	if !usePattern || !route.Implicit { // a route of the configuration keeps the name that the operator gave it
 		return
 	}
@@ -314,9 +316,11 @@ func (f *forwarder) handleError(w http.ResponseWriter, r *http.Request, err erro
 // and the dialers find it.
 type requestState struct {
 	principal contract.Principal
-	requestID string
-	upstream  *upstreamRequest
-	idleTimer *idleTimer
+	// tenantAccess is nil unless the route leads to a handler module with a rule for tenants.
+	tenantAccess *httpapi.TenantAccess
+	requestID    string
+	upstream     *upstreamRequest
+	idleTimer    *idleTimer
 	// direct is true if a handler in this process may run on the request's own goroutine; see directWriter.
 	direct bool
 	// in is the client's request.

@@ -246,7 +246,10 @@ func TestGRPCByTLS(t *testing.T) {
 }
 
 // refusingAdmission rejects the calls of two routes, and reports the status with which other calls release their slots.
-type refusingAdmission struct{ left chan int }
+type refusingAdmission struct {
+	admitAll
+	left chan int
+}
 
 func (refusingAdmission) AdmitProxied(_ http.Header, _ *http.Request, c *routes.CompiledRoute, _ contract.Principal) error {
 	if c.Name == "limited" {
@@ -288,7 +291,7 @@ func TestGRPCRefusals(t *testing.T) {
 		}
 	})
 	f := newFrontWith(t, func(p *proxy.Params) {
-		p.Admission = refusingAdmission{make(chan int, 100)}
+		p.Admission = refusingAdmission{left: make(chan int, 100)}
 		p.Control = func(_, address string, _ syscall.RawConn) error {
 			if address == own.addr {
 				return errors.New("own")
@@ -353,7 +356,7 @@ func TestGRPCRefusals(t *testing.T) {
 
 func TestGRPCFailuresAreSeen(t *testing.T) {
 	t.Parallel()
-	s, g := newGRPCService(t), refusingAdmission{make(chan int, 100)}
+	s, g := newGRPCService(t), refusingAdmission{left: make(chan int, 100)}
 	f := newFrontWith(t, func(p *proxy.Params) { p.Admission = g }, grpcRoute("s", s.addr),
 		with(grpcRoute("quick", s.addr), func(r *routes.Route) { r.Timeout = 10 * time.Millisecond }))
 	c := f.grpc()

@@ -22,6 +22,8 @@ type Admission interface {
 	// AdmitProxied applies the rate limits. The handler calls it after authentication and before it reads the body. It returns a status
 	// error to reject the request, and may set response headers in h.
 	AdmitProxied(h http.Header, r *http.Request, c *routes.CompiledRoute, principal contract.Principal) error
+	// AdmitProxiedMember applies the rate limits that count by tenant. The handler calls it next, if the caller is a member of that tenant.
+	AdmitProxiedMember(h http.Header, r *http.Request, c *routes.CompiledRoute, principal contract.Principal, tenant string) error
 	// EnterProxied takes a slot in the concurrency limit. The handler calls it after it has buffered the body, if it buffers one. The
 	// caller must call done with the status of the response.
 	EnterProxied(ctx context.Context, r *http.Request, c *routes.CompiledRoute, principal contract.Principal) (done func(httpStatus int), err error)
@@ -61,10 +63,14 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		web.WriteProblem(w, r, err)
 		return
 	}
-	principal, err := h.admit(w, r)
+	access := h.authorizer.newTenantAccess(r)
+	principal, err := h.admit(w, r, access)
 	if err == nil && h.route.ToHandler && h.route.Auth == routes.AuthNone {
 		principal, err = httpapi.IdentifyForPublicHandler(r.Context(), h.route.Timeout) // after the rate limits, which must treat the route as public
 		httpapi.SetSubject(w, principal.Subject)
+	}
+	if err == nil && access != nil {
+		r, principal, err = h.admitToTenant(w, r, access, principal)
 	}
 	if err == nil && (call == nil || !call.method.takesStream) {
 		err = h.limitBody(w, r)
@@ -74,11 +80,12 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		web.WriteProblem(w, r, err)
 	case call != nil:
 		call.state.principal = principal
+		call.state.tenantAccess = access
 		call.serve(w, r, h.admission)
 	case h.route.ToHandler && isBidirectionalConnect(r):
 		httpapi.WriteRefusal(w, r, http.StatusHTTPVersionNotSupported, "no_grpc", "module "+h.route.Service+" takes no bidirectional calls of this service: list it in GRPC of the module's handler")
 	default:
-		h.receiveAndForward(w, r, &requestState{principal: principal})
+		h.receiveAndForward(w, r, &requestState{principal: principal, tenantAccess: access})
 	}
 }
 
@@ -109,14 +116,18 @@ func (h *handler) newCall(w http.ResponseWriter, r *http.Request) *grpcCall {
 }
 
 // admit authenticates and authorizes the request, and applies the rate limits. It does not apply the concurrency limit, which follows
-// just before the request is forwarded.
-func (h *handler) admit(w http.ResponseWriter, r *http.Request) (contract.Principal, error) {
+// just before the request is forwarded. access may be nil.
+func (h *handler) admit(w http.ResponseWriter, r *http.Request, access *httpapi.TenantAccess) (contract.Principal, error) {
+	auth := h.authorizer.auth
+	if access != nil {
+		auth = access
+	}
 	applyLimits := func(p contract.Principal) error { return h.admission.AdmitProxied(w.Header(), r, h.route, p) }
 	if h.route.Auth != routes.AuthNone && httpapi.MoveStreamToken(r) {
 		w.Header().Set("Cache-Control", "private") // without an Authorization header, a cache would share the response
 	}
 	return httpapi.Admit(w, func() (contract.Principal, error) {
-		principal, err := h.authorizer.authorize(r.Context(), r.Header["Authorization"])
+		principal, err := h.authorizer.authorize(r.Context(), auth, r.Header["Authorization"])
 		if err == nil {
 			err = h.sanitizer.rejectAuthBypassByPath(r, principal)
 		}
@@ -141,7 +152,7 @@ func (h *handler) limitBody(w http.ResponseWriter, r *http.Request) error {
 // client that sends slowly does not occupy a slot.
 func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, st *requestState) {
 	c := h.route
-	isUnrestricted := c.NoTimeout && c.NoMaxBody && c.Auth == routes.AuthNone
+	isUnrestricted := c.NoTimeout && c.NoMaxBody && c.Auth == routes.AuthNone && c.Tenant == nil
 	st.direct = isUnrestricted && h.forwarder.service.prefersLocalHandler()
 	mayBeStream := c.Streams || (c.AsSent && r.ContentLength < 0)
 	body, err := newRequestBody(r, h.bufferedBytes, st.direct || mayBeStream)
@@ -166,20 +177,21 @@ func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, st *
 
 // authorizer authenticates the callers of a route, and checks that they have the roles and scopes that the route requires.
 type authorizer struct {
-	route *routes.CompiledRoute
-	auth  httpapi.Authenticator
+	route   *routes.CompiledRoute
+	auth    httpapi.Authenticator
+	tenants *httpapi.TenantGate
 }
 
 // authorize authenticates the caller and checks the caller's permissions. If only the permissions are lacking, it returns the
 // principal together with the error.
-func (a *authorizer) authorize(ctx context.Context, authorization []string) (contract.Principal, error) {
+func (a *authorizer) authorize(ctx context.Context, auth httpapi.Authenticator, authorization []string) (contract.Principal, error) {
 	c := a.route
 	if c.Auth == routes.AuthNone {
 		return contract.Principal{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	principal, err := httpapi.Identify(ctx, a.auth, authorization)
+	principal, err := httpapi.Identify(ctx, auth, authorization)
 	if status.CodeOf(err) == status.Unauthenticated && len(authorization) == 0 && c.Implicit {
 		e := status.From(err)
 		err = e.With(status.DetailHint, e.Details[status.DetailHint]+". To let everyone in, declare module "+c.Service+" with Access: web.Public")
@@ -208,16 +220,32 @@ func checkPermissions(c *routes.CompiledRoute, principal contract.Principal) err
 	return nil
 }
 
-// reauthorize repeats the authorization periodically until stop is called, and calls cancel if the caller has lost access.
-func (a *authorizer) reauthorize(r *http.Request, cancel func(why error)) (stop func()) {
+// reauthorize repeats the authorization periodically until stop is called, and calls cancel if the caller has lost access. access may
+// be nil.
+func (a *authorizer) reauthorize(r *http.Request, access *httpapi.TenantAccess, cancel func(why error)) (stop func()) {
+	onLost := func(err error) { cancel(&accessRevokedError{err}) }
+	switch {
+	case access == nil:
+		return a.recheckToken(r, onLost)
+	case access.HasKey():
+		return access.Watch(onLost)
+	}
+	stopToken, stopMembership := a.recheckToken(r, onLost), access.Watch(onLost)
+	return func() {
+		stopToken()
+		stopMembership()
+	}
+}
+
+func (a *authorizer) recheckToken(r *http.Request, onLost func(error)) (stop func()) {
 	if a.route.Auth == routes.AuthNone {
 		return func() {}
 	}
 	authorization := r.Header["Authorization"]
 	return httpapi.RecheckAccess(r.Context(), func(ctx context.Context) error {
-		_, err := a.authorize(ctx, authorization)
+		_, err := a.authorize(ctx, a.auth, authorization)
 		return err
-	}, func(err error) { cancel(&accessRevokedError{err}) })
+	}, onLost)
 }
 
 // moduleRouteForwarder serves a route that exposes a module's public routes under another path. Those routes do their own authentication.

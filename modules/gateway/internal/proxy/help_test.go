@@ -92,6 +92,9 @@ type admitAll struct{}
 func (admitAll) AdmitProxied(http.Header, *http.Request, *routes.CompiledRoute, contract.Principal) error {
 	return nil
 }
+func (admitAll) AdmitProxiedMember(http.Header, *http.Request, *routes.CompiledRoute, contract.Principal, string) error {
+	return nil
+}
 func (admitAll) EnterProxied(context.Context, *http.Request, *routes.CompiledRoute, contract.Principal) (func(int), error) {
 	return func(int) {}, nil
 }

@@ -62,6 +62,9 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 		default:
 			if res.panicked == nil && res.late == nil {
 				writer.finish()
+				if conn, ok := writer.hijacked.(*watchedConn); ok {
+					conn.awaitClose(r.Context())
+				}
 				return true
 			}
 			err = cmp.Or(res.late, errUpstreamFailed)
@@ -70,7 +73,7 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 	case <-r.Context().Done():
 		err = context.Cause(r.Context())
 	}
-	if accessRevokedCause(r.Context()) != nil {
+	if accessRevokedCause(r.Context()) != nil || st.tenantAccess != nil { // nothing would check the membership from here on
 		writer.closeHijackedConn()
 	}
 	if w.status = writer.disconnectFromClient(); w.status != 0 {
@@ -279,6 +282,9 @@ func (w *localResponseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	w.request.recordCallMetrics(http.StatusSwitchingProtocols, nil)
 	c, rw, err := http.NewResponseController(w.client).Hijack()
 	if err == nil {
+		if w.request.tenantAccess != nil {
+			c = newWatchedConn(c)
+		}
 		w.hijacked = c
 		w.status = http.StatusSwitchingProtocols
 		w.request.stopStreamTimeout()

@@ -26,6 +26,8 @@ type Params struct {
 	Admission      Admission
 	TrustedProxies TrustedProxies
 	Log            *slog.Logger
+	// Tenants applies the rules of handler modules. It is nil in a program without a directory of tenants.
+	Tenants *httpapi.TenantGate
 	// ServeModule serves a request on the public routes of a module.
 	ServeModule func(w http.ResponseWriter, r *http.Request, module string)
 	// OnRouteRemoved is called for each route that a new table no longer has. It may be nil.
@@ -208,7 +210,7 @@ func (rt *Router) newProxyRoute(c *routes.CompiledRoute, s *Service) *httpapi.Pr
 		p.Handler = &moduleRouteForwarder{route: c, sanitizer: sanitize, serve: rt.params.ServeModule}
 		return p
 	}
-	auth := &authorizer{route: c, auth: rt.params.Auth}
+	auth := &authorizer{route: c, auth: rt.params.Auth, tenants: rt.params.Tenants}
 	rw := &requestRewriter{route: c, trusted: rt.params.TrustedProxies, via: newViaEntry(c.Name, rt.pseudonym), traced: rt.params.Traced}
 	errs := &failureReporter{route: c, service: s, log: rt.params.Log}
 	f := &forwarder{route: c, service: s, table: rt.Table, authorizer: auth, rewriter: rw, errors: errs}

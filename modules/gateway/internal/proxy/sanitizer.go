@@ -256,7 +256,7 @@ func checkAmbiguousPath(path string, c *routes.CompiledRoute) error {
 	switch {
 	case !complete:
 		return status.New(status.Malformed, "unclear_path", "the path is encoded too many times")
-	case c.AsSent && c.Path == routes.AllPaths:
+	case c.AsSent && c.Path == routes.AllPaths && (c.Tenant == nil || c.Tenant.ByHost):
 		return nil
 	case slices.ContainsFunc(interpretations, routes.HasDotSegment):
 		return status.New(status.Malformed, "unclear_path", "the path has a segment that some servers read as . or ..")

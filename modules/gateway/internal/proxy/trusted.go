@@ -57,12 +57,20 @@ func (t TrustedProxies) ClientAddr(r *http.Request) netip.Addr {
 	return sender
 }
 
+// ClientHost returns the host that the client has used, which may have a port.
+func (t TrustedProxies) ClientHost(r *http.Request) string {
+	if !t.contains(parseRemoteAddr(r.RemoteAddr)) {
+		return r.Host
+	}
+	host, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Host"), ",") // if several proxies have added a host, the first is the client's
+	return cmp.Or(host, r.Host)
+}
+
 // BaseURL returns the scheme and the host that the client has used, followed by the path prefix that a trusted proxy has removed.
 func (t TrustedProxies) BaseURL(r *http.Request) string {
 	forwarded := http.Header{}
 	t.setForwardedHeaders(r, forwarded, "")
-	host, _, _ := strings.Cut(forwarded.Get("X-Forwarded-Host"), ",") // if several proxies have added a host, the first is the client's
-	return forwarded.Get("X-Forwarded-Proto") + "://" + host + forwarded.Get("X-Forwarded-Prefix")
+	return forwarded.Get("X-Forwarded-Proto") + "://" + t.ClientHost(r) + forwarded.Get("X-Forwarded-Prefix")
 }
 
 // forwardedFor returns the entries of X-Forwarded-For. The nearest hop is last.

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"holon/transport/contract"
 	"holon/transport/runtime/peers/versions"
 )
 
@@ -34,6 +35,9 @@ type HandlerOptions struct {
 	NoTimeout, NoMaxBody bool
 	// GRPCServices has the full names of the handler's gRPC services.
 	GRPCServices []string
+	// Tenant is the handler's rule for tenants, or nil. In the path that the handler gets, the rule's Param follows TenantPrefix.
+	Tenant       *contract.TenantRule
+	TenantPrefix string
 }
 
 // UsesRegistry reports whether the route leads to a service whose instances register themselves in the service registry.

@@ -183,7 +183,10 @@ func (r *Route) upstreamVersions() (all []string) {
 // later.
 func (r *Route) validateModuleService(prefix string, program *ModuleDefinedRoutes) error {
 	i := program.indexOfModule(r.Service)
+	rule := program.HandlerOptions[r.Service].Tenant
 	switch {
+	case r.Auth == AuthNone && rule != nil && !rule.IsOpen:
+		return configs.Invalid(prefix+".auth", "is none, but module %s admits only the members of a tenant: leave it out", r.Service)
 	case r.GRPC && r.Service != "" && (i >= 0 || program.isHandler(r.Service)):
 		return configs.Invalid(prefix+".grpc", "is not for a module: leave it out, because %s takes the gRPC calls of the services that it declares", r.Service)
 	case r.Guard && r.Service != "" && (i >= 0 || program.isHandler(r.Service)):

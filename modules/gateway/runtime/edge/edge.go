@@ -80,6 +80,7 @@ func New(p Params) (*httpapi.API, *Routes, error) {
 	a.Version = p.Node.Version
 	a.Guard = g
 	a.Client = p.TrustedProxies.ClientAddr
+	a.Host = p.TrustedProxies.ClientHost
 	a.BaseURL = p.TrustedProxies.BaseURL
 	if probe != nil {
 		a.Admission = g
@@ -102,6 +103,8 @@ func New(p Params) (*httpapi.API, *Routes, error) {
 				NoTimeout:    m.HTTP.AsSent && m.HTTP.Timeout == 0,
 				NoMaxBody:    m.HTTP.AsSent && m.HTTP.MaxBody == 0,
 				GRPCServices: m.HTTP.GRPC,
+				Tenant:       httpapi.TenantRuleOrNil(m.HTTP.Tenant),
+				TenantPrefix: m.HTTP.PrefixInHandler(),
 			}
 		}
 	}
@@ -109,9 +112,13 @@ func New(p Params) (*httpapi.API, *Routes, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := validateHandlerRules(p.Modules, public.Tenants()); err != nil {
+		return nil, nil, err
+	}
 	router := proxy.New(proxy.Params{
 		Auth: a.Auth, Admission: g, TrustedProxies: p.TrustedProxies, Log: a.Log, ServeModule: public.ServeModule, Handlers: p.Handlers, PeerAuth: p.PeerAuth,
 		Versions: versions, Control: p.Node.Ports.Control, Roots: p.Node.Roots, Traced: a.Tracer != nil && !tracedetail.LocalOnly(a.Tracer), Guards: p.Guards,
+		Tenants: public.Tenants(),
 		OnRouteRemoved: func(p *httpapi.ProxyRoute) {
 			public.RemoveProxyRoute(p)
 			g.RemoveService(p.Name)

@@ -9,6 +9,7 @@ import (
 	"holon/configs"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/runtime/kernel"
+	"holon/transport/runtime/http/httpapi"
 	"holon/transport/web"
 )
 
@@ -42,6 +43,19 @@ func handlerRoutes(all []kernel.Module, timeout time.Duration, maxUpload configs
 		implicit = append(implicit, r)
 	}
 	return implicit
+}
+
+// validateHandlerRules returns an error if a module that is an http.Handler has a rule for tenants that cannot work.
+func validateHandlerRules(all []kernel.Module, gate *httpapi.TenantGate) error {
+	for _, m := range all {
+		if m.HTTP == nil {
+			continue
+		}
+		if err := gate.ValidateRule(httpapi.TenantRuleOrNil(m.HTTP.Tenant), m.HTTP.Access); err != nil {
+			return fmt.Errorf("the handler of module %q: %w", m.Name, err)
+		}
+	}
+	return nil
 }
 
 // checkPrefixCollisions returns an error if one module declares a route below the path prefix of a module that is an http.Handler.

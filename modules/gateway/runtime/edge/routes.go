@@ -72,7 +72,9 @@ func (r Routing) Validate() error {
 func (r Routing) buildTable(program *routes.ModuleDefinedRoutes) (*routes.Table, error) {
 	var policies []string
 	for _, l := range r.Limits {
-		policies = append(policies, l.Policy.Name)
+		if !l.ByTenant { // such a limit cannot replace a route's limit on clients
+			policies = append(policies, l.Policy.Name)
+		}
 	}
 	return routes.New(r.Routes, policies, program)
 }
@@ -96,7 +98,7 @@ func (r *Routes) load(to Routing) (Diff, error) {
 		return Diff{}, err
 	}
 	err = errors.Join(
-		r.validateRateLimitSelectors(to.Limits, table), checkPorts(context.Background(), r.ports, table), r.roles.refuseOthers(r.api.Routes(), table))
+		r.validateRateLimits(to.Limits, table), checkPorts(context.Background(), r.ports, table), r.roles.refuseOthers(r.api.Routes(), table))
 	if err != nil {
 		return Diff{}, err
 	}
@@ -106,20 +108,38 @@ func (r *Routes) load(to Routing) (Diff, error) {
 	return r.router.Load(table), nil
 }
 
-// validateRateLimitSelectors rejects rate limits that name an unknown module, route or service.
-func (r *Routes) validateRateLimitSelectors(limits []guard.Rule, table *routes.Table) error {
-	known := map[string][]string{"module": nil, "route": nil, "service": nil}
-	for _, route := range r.handlerRoutes {
-		known["module"] = append(known["module"], route.Service)
-	}
+// selectableNames returns the names of the modules, routes and services that a rate limit may select, by kind. A limit that counts by
+// tenant may select only those with a rule for tenants.
+func (r *Routes) selectableNames(table *routes.Table, byTenant bool) map[string][]string {
+	known := make(map[string][]string)
 	for _, info := range r.api.Routes() {
-		known["module"], known["route"] = append(known["module"], info.Module), append(known["route"], info.ID)
+		if !byTenant || info.Tenant != nil {
+			known["module"] = append(known["module"], info.Module)
+			known["route"] = append(known["route"], info.ID)
+		}
 	}
 	for _, c := range table.Routes() {
+		if byTenant && c.Tenant == nil {
+			continue
+		}
 		known["service"] = append(known["service"], c.Name)
+		if c.Implicit {
+			known["module"] = append(known["module"], c.Service)
+		}
 	}
+	return known
+}
+
+// validateRateLimits rejects rate limits that could count no request, such as those that name an unknown module, route or service.
+func (r *Routes) validateRateLimits(limits []guard.Rule, table *routes.Table) error {
 	var errs []error
 	for i, limit := range limits {
+		if limit.ByTenant && r.api.Tenants() == nil {
+			errs = append(errs, configs.Invalid("gateway."+configs.Item("rate_limits", i)+".by",
+				"is tenant, but the program has no directory of tenants: count by client, or add the module org or modules.TenantDirectory"))
+			continue
+		}
+		known := r.selectableNames(table, limit.ByTenant)
 		for _, selector := range limit.For {
 			kind, name, named := strings.Cut(selector, ":")
 			if names := known[kind]; named && !strings.HasSuffix(name, "*") {

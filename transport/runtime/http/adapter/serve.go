@@ -211,12 +211,13 @@ func endSpan(span trace.Span, code int, aborted bool) {
 
 // Wrap wraps a module's handler in middleware, the first of which is the outermost. Health checks bypass the middleware, so that a
 // rate limiter or a check of credentials cannot make the module appear unhealthy. In a module with tenants, a stream ends when the
-// middleware no longer gives it its tenant.
-func Wrap(h http.Handler, tenant tenancy.Name, middleware ...func(http.Handler) http.Handler) http.Handler {
+// middleware no longer gives it its tenant. With keepsTenant, the middleware cannot change the tenant, and is not asked again.
+func Wrap(h http.Handler, tenant tenancy.Name, keepsTenant bool, middleware ...func(http.Handler) http.Handler) http.Handler {
 	if len(middleware) == 0 || h == nil {
 		return h
 	}
 	wrapped := recheck.Wrap(withTenantReport(withTenantRecheck(withPatternHeader(h))), middleware)
+	wrapped.KeepsTenant = keepsTenant
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if isHealthCheck(w) {
 			h.ServeHTTP(w, r)

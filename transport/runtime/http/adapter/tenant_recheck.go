@@ -30,7 +30,7 @@ type tenantRecheck struct {
 func withTenantRecheck(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		kept := recheck.Of(r.Context())
-		if original, ok := httpchain.OriginalWriter(r.Context()).(*responseWriter); ok && kept.HasTenant() {
+		if original, ok := httpchain.OriginalWriter(r.Context()).(*responseWriter); ok && kept.NeedsChecks() {
 			stop := original.startRechecks(kept)
 			defer original.afterStream(stop)
 		}

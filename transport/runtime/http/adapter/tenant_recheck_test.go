@@ -69,7 +69,7 @@ func newTenantSite(t testing.TB, h http.HandlerFunc) *tenantSite {
 		s.passes.Add(1)
 		(*s.middleware.Load())(w, r, next)
 	})
-	require.NoError(t, s.adapter.Register("shop", adapter.Wrap(counted, tenantName, current.wrap), ""))
+	require.NoError(t, s.adapter.Register("shop", adapter.Wrap(counted, tenantName, false, current.wrap), ""))
 	s.adapter.Serve("shop")
 	t.Cleanup(func() { require.NoError(t, s.adapter.Stop(context.Background())) })
 	return s
@@ -278,7 +278,7 @@ func BenchmarkShortRequest(b *testing.B) {
 	for name, tenant := range map[string]tenancy.Name{"not kept": "", "kept": tenantName} {
 		b.Run(name, func(b *testing.B) {
 			a := adapter.New(adapter.Params{Log: slog.New(slog.DiscardHandler)})
-			handler := adapter.Wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), tenant, middlewareFunc(admit).wrap)
+			handler := adapter.Wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), tenant, false, middlewareFunc(admit).wrap)
 			require.NoError(b, a.Register("shop", handler, ""))
 			a.Serve("shop")
 			r := newGet()

@@ -18,7 +18,7 @@ const unexportedEmbedding = "a route ignores an embedded struct whose type is no
 // checkPath refuses a placeholder that no field gets.
 func (b *builder) checkPath() {
 	for _, name := range b.route.placeholders() {
-		if !slices.Contains(b.ParamNames("path"), name) {
+		if name != b.route.TenantParam && !slices.Contains(b.ParamNames("path"), name) {
 			b.errs = append(b.errs, fmt.Errorf("no field gets the placeholder {%s}: give a field of the input the tag path:%q", name, name))
 		}
 	}

@@ -10,6 +10,8 @@ type Route struct {
 	Method, Path, ID string
 	// IsLenient is true if the route ignores unknown query parameters and members.
 	IsLenient bool
+	// TenantParam is the placeholder that names the route's tenant, which needs no field. It may be empty.
+	TenantParam string
 }
 
 var placeholderPattern = regexp.MustCompile(`\{([^}.$]+)`)

@@ -21,6 +21,8 @@ type Guard interface {
 	Admit(h http.Header, r *http.Request, route *RouteInfo, who contract.Principal) error
 	// AdmitDevice counts a request that Admit has refused against the allowance of a known device, which has this name.
 	AdmitDevice(h http.Header, route *RouteInfo, device string) error
+	// AdmitMember applies the rate limits that count by tenant. It is called after Admit, if the caller is a member of that tenant.
+	AdmitMember(h http.Header, r *http.Request, route *RouteInfo, who contract.Principal, tenant string) error
 	// Enter is called when the whole request has arrived, so that a slow client occupies no concurrency slot. The API calls done with
 	// the status of the response.
 	Enter(ctx context.Context, r *http.Request, route *RouteInfo, who contract.Principal) (done func(httpStatus int), err error)

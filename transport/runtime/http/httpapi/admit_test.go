@@ -26,6 +26,11 @@ func (g *recordingGuard) Admit(_ http.Header, _ *http.Request, _ *httpapi.RouteI
 
 func (g *recordingGuard) AdmitDevice(http.Header, *httpapi.RouteInfo, string) error { return g.err }
 
+func (g *recordingGuard) AdmitMember(_ http.Header, _ *http.Request, _ *httpapi.RouteInfo, p contract.Principal, tenant string) error {
+	g.calls = append(g.calls, "member:"+p.Subject+" of "+tenant)
+	return nil
+}
+
 func (g *recordingGuard) Enter(_ context.Context, _ *http.Request, _ *httpapi.RouteInfo, p contract.Principal) (func(int), error) {
 	g.calls = append(g.calls, "enter:"+p.Subject)
 	return func(int) {}, nil

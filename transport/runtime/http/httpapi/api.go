@@ -59,6 +59,8 @@ type Params struct {
 	ExemptEmbeddedAsSent bool
 	// Client returns the IP address of a request's client. If it is nil, ClientOf returns the zero Addr.
 	Client func(*http.Request) netip.Addr
+	// Host returns the host that a request's client has used. If it is nil, that is the request's Host.
+	Host func(*http.Request) string
 	// BaseURL returns the scheme, the host and any path prefix under which a request's client has reached the API. If it is nil,
 	// RouteTable.PublicURL has no scheme and no host.
 	BaseURL func(*http.Request) string
@@ -95,7 +97,7 @@ func New(p Params) (*API, error) {
 		}
 	}
 	routes := newRouteTable(p, &chainConfig{auth: p.Auth, guard: p.Guard, clientAddr: p.Client, conventions: d, stats: stats, metrics: metrics,
-		body: bodyReader{defaultLimit: p.Limits.MaxBody, metrics: metrics}})
+		body: bodyReader{defaultLimit: p.Limits.MaxBody, metrics: metrics}, tenants: newTenantGate(p)})
 	a := &API{table: routes, stats: stats, dispatcher: &dispatcher{
 		table: routes, conventions: d, customConventions: d.isCustom(), limits: p.Limits, log: p.Log, stats: stats, metrics: metrics,
 		frontPage: p.Front, admission: p.Admission, overloadWarning: rate.Sometimes{Interval: time.Minute}, observer: newRequestObserver(p),
@@ -136,6 +138,9 @@ func (a *API) RemoveProxyRoute(p *ProxyRoute) {
 	}
 	p.stats = nil
 }
+
+// Tenants returns what applies the rules for tenants. It is nil if the program has no directory.
+func (a *API) Tenants() *TenantGate { return a.table.chains.tenants }
 
 // SetCORS sets the CORS policy for the routes of modules. With nil, the API sends no CORS headers.
 func (a *API) SetCORS(c *CORS) { a.dispatcher.cors.Store(c) }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/tenantroles"
 	"holon/transport/status"
 )
 
@@ -69,6 +70,7 @@ func (cv *authAndErrorSettings) authenticateToken(ctx context.Context, a Authent
 		return contract.Principal{}, err
 	}
 	p, err := a.Authenticate(ctx, token)
+	p.Roles = tenantroles.Remove(p.Roles) // only a TenantAccess may give them
 	err = classifyAuthError(ctx, cv.errors.log, err)
 	if status.CodeOf(err) == status.Unauthenticated {
 		e := status.From(err).With(status.DetailTokenFault, faultInvalidToken)

@@ -13,6 +13,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/calltree"
+	"holon/transport/runtime/calls/tenantroles"
 	"holon/transport/runtime/http/binding"
 	"holon/transport/runtime/http/recheck"
 	"holon/transport/runtime/http/routestats"
@@ -23,6 +24,7 @@ import (
 type chainConfig struct {
 	auth        Authenticator
 	guard       Guard
+	tenants     *TenantGate
 	clientAddr  func(*http.Request) netip.Addr
 	conventions *authAndErrorSettings
 	body        bodyReader
@@ -42,7 +44,7 @@ type routeChain struct {
 }
 
 // steps returns the middleware that runs before the route's handler, outermost first. The main steps are authentication with rate
-// limits and roles (Admit), the module's own middleware, reading the body, and the concurrency limit (Guard.Enter).
+// limits and roles (Admit), the rule for tenants, the module's own middleware, reading the body, and the concurrency limit (Guard.Enter).
 //
 // If the route takes a body, the route's timeout starts after the body has been read, so that a slow network does not use up the
 // handler's time.
@@ -54,6 +56,9 @@ func (ch *routeChain) steps() huma.Middlewares {
 	if r.StreamType != "" {
 		chain = append(chain, acceptQueryToken)
 	}
+	if r.Tenant != nil {
+		chain = append(chain, ch.addTenantAccess)
+	}
 	switch {
 	case r.Access == SignedIn:
 		chain = append(chain, ch.authenticateAndLimit)
@@ -61,6 +66,12 @@ func (ch *routeChain) steps() huma.Middlewares {
 		chain = append(chain, ch.rateLimitDeviceRoute)
 	case ch.guard != nil:
 		chain = append(chain, ch.rateLimitPublicRoute)
+	}
+	if r.Tenant != nil && r.Knows && r.Access == Public {
+		chain = append(chain, ch.authenticateOptionally)
+	}
+	if r.Tenant != nil {
+		chain = append(chain, ch.admitToTenant)
 	}
 	if r.NeedsToken {
 		chain = append(chain, ch.addTokenToContext)
@@ -86,7 +97,7 @@ func (ch *routeChain) steps() huma.Middlewares {
 	if ch.conventions.cookies != nil || r.NeedsClient {
 		chain = append(chain, addCookieJarToContext)
 	}
-	if r.Knows { // after the guard, which must treat the route as public whatever the scopes of an API key are
+	if r.Knows && r.Tenant == nil { // after the guard, which must treat the route as public whatever the scopes of an API key are
 		chain = append(chain, ch.authenticateOptionally)
 	}
 	if r.Keyed {
@@ -159,7 +170,7 @@ func (ch *routeChain) authenticateToken(ctx context.Context, header []string) (c
 		ctx, cancel = context.WithTimeout(ctx, ch.route.Timeout)
 		defer cancel()
 	}
-	principal, err := ch.conventions.authenticateToken(ctx, ch.auth, header)
+	principal, err := ch.conventions.authenticateToken(ctx, ch.authenticator(ctx), header)
 	if err != nil {
 		return contract.Principal{}, err // an Authenticator may return an unverified principal with its error
 	}
@@ -287,11 +298,11 @@ func (ch *routeChain) authenticateOptionally(c huma.Context, next func(huma.Cont
 }
 
 // newAccessCheck returns a function that verifies, during a long request, that the caller's token is still valid. The function also
-// fails if the caller's roles have changed.
+// fails if the caller's roles have changed. Those in a tenant are left to TenantAccess.Watch.
 func (c *chainConfig) newAccessCheck(principal contract.Principal, header []string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		current, err := c.conventions.authenticateToken(ctx, c.auth, header)
-		if err == nil && !slices.Equal(current.Roles, principal.Roles) {
+		if err == nil && !slices.Equal(current.Roles, tenantroles.Remove(principal.Roles)) {
 			err = status.New(status.PermissionDenied, "", "the caller has lost a role")
 		}
 		return err

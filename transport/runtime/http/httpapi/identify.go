@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/tenantroles"
 	"holon/transport/status"
 )
 
@@ -44,6 +45,7 @@ func withRequestIdentity(cv *authAndErrorSettings, w *response, r *http.Request)
 // findUser calls Params.Identify with r. It returns the zero Principal and no error if the request has no session.
 func (id *requestIdentity) findUser(r *http.Request) (contract.Principal, error) {
 	principal, err := id.settings.identify(r)
+	principal.Roles = tenantroles.Remove(principal.Roles) // only a TenantAccess may give them
 	if err == nil && !principal.Anonymous() {
 		return principal, nil
 	}

@@ -66,6 +66,9 @@ func newOperation(t *RouteTable, r Route, inputType, outputType reflect.Type) (*
 	if err := r.validate(); err != nil {
 		return nil, err
 	}
+	if err := r.validateTenant(t.chains.tenants); err != nil {
+		return nil, fmt.Errorf("%s %s: %w", r.Method, r.Path, err)
+	}
 	r.Timeout = cmp.Or(r.Timeout, t.limits.RequestTimeout)
 	r.MaxBody = cmp.Or(r.MaxBody, t.limits.MaxBody)
 	r.Lenient = r.Lenient || t.lenient
@@ -76,7 +79,7 @@ func newOperation(t *RouteTable, r Route, inputType, outputType reflect.Type) (*
 	r.Keyed = r.Keyed || input.HasKey()
 	op := &operation{table: t, route: r, input: input, output: newRouteOutput(r, outputType)}
 	op.info = &RouteInfo{Module: t.module, Method: r.Method, Path: r.Path, ID: r.ID, Access: r.Access, Keyed: r.Keyed, Alone: r.Alone,
-		Scope: r.Scope, Yields: r.Yields, Knows: r.Knows, Roles: strings.Join(r.Roles, ",")}
+		Scope: r.Scope, Yields: r.Yields, Knows: r.Knows, Roles: strings.Join(r.Roles, ","), Tenant: r.Tenant}
 	chain := &routeChain{chainConfig: t.chains, route: r, info: op.info, middleware: t.middleware, input: input, takesBody: op.takesBody(),
 		routeStats: t.chains.stats.NewRoute(r.Method, r.Path, r.Status)}
 	op.huma = huma.Operation{
@@ -84,6 +87,7 @@ func newOperation(t *RouteTable, r Route, inputType, outputType reflect.Type) (*
 		Tags: []string{t.module}, DefaultStatus: r.Status, Parameters: op.documentedParams(), Responses: op.documentedResponses(),
 		Middlewares: chain.steps(), Security: t.conventions.securityRequirements(r),
 	}
+	documentTenant(&op.huma, r.Tenant)
 	if input.HasBody() {
 		op.huma.RequestBody = new(huma.RequestBody) // addToTable fills it, because huma would read a body that it knows of
 	}
@@ -100,7 +104,7 @@ func examineTypes(r Route, inputType, outputType reflect.Type, schemas *openapi.
 	case r.IsBound && isDownloadOutput(outputType.Field(0).Type):
 		return nil, fmt.Errorf("web.Bind would send the download %s as JSON: use web.Add, with a handler that returns it", outputType.Field(0).Type)
 	}
-	route := binding.Route{Method: r.Method, Path: r.Path, ID: r.ID, IsLenient: r.Lenient}
+	route := binding.Route{Method: r.Method, Path: r.Path, ID: r.ID, IsLenient: r.Lenient, TenantParam: r.tenantParam()}
 	input, err := binding.NewInput(route, inputType, r.HasJSONInput, schemas)
 	if err == nil && r.IsBound && r.Keyed && !input.HasKey() {
 		err = fmt.Errorf("the route is Keyed, but no field gets the key: add a contract.Once to %s", inputType.Field(0).Type)
@@ -232,6 +236,9 @@ func (op *operation) gatewayErrorCodes() []status.Code {
 	}
 	if r.Knows || r.Keyed {
 		codes = append(codes, status.Unavailable) // the sign-in may be impossible to check
+	}
+	if r.Tenant != nil {
+		codes = append(codes, status.NotFound, status.Unavailable)
 	}
 	if op.takesBody() {
 		codes = append(codes, status.Malformed, status.TooLarge)

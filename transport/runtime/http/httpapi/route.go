@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"holon/transport/contract"
 	"holon/transport/status"
 )
 
@@ -17,6 +18,10 @@ type Surface struct {
 	// Middleware runs around each of the module's routes, the first outermost. It runs on the gateway's node, after authentication and
 	// rate limits and before the body is read.
 	Middleware []func(http.Handler) http.Handler
+	// MiddlewareKeepsTenant is true if Middleware cannot change a request's tenant, so that a stream need not ask it again.
+	MiddlewareKeepsTenant bool
+	// Directory is the program's directory of tenants, if this module declares it.
+	Directory *TenantDirectory
 }
 
 // Route describes an HTTP operation. web.Route documents the first group of fields.
@@ -40,6 +45,7 @@ type Route struct {
 	NeedsToken    bool
 	Yields        bool
 	Lenient       bool
+	Tenant        *contract.TenantRule // nil if the route has no rule
 
 	// MaxBodySetting names the setting that MaxBody comes from, for the error's hint. It may be empty.
 	MaxBodySetting string
@@ -96,6 +102,8 @@ type RouteInfo struct {
 	Yields, Knows bool
 	// Roles lists the roles of which a caller needs at least one, separated by commas.
 	Roles string
+	// Tenant is nil if the route has no rule.
+	Tenant *contract.TenantRule
 }
 
 type clientKey struct{}

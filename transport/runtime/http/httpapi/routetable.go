@@ -127,6 +127,7 @@ func (t *RouteTable) addModuleRoutes(surfaces []Surface, prefixes []string) (err
 		t.module, t.middleware = s.Module, nil
 		if len(s.Middleware) > 0 {
 			t.middleware = recheck.Wrap(http.HandlerFunc(t.conventions.resumeAfterModuleMiddleware), s.Middleware)
+			t.middleware.KeepsTenant = s.MiddlewareKeepsTenant
 		}
 		if s.Routes != nil {
 			s.Routes(t)

@@ -33,10 +33,14 @@ func AddStream[In any](t *RouteTable, r Route, fn func(context.Context, *In) (ht
 			endSampleBeforeStream(w)
 			streamCtx, end := context.WithCancel(req.Context())
 			defer end()
-			if principal.Subject != "" {
+			access := tenantAccessOf(ctx)
+			if access != nil {
+				defer access.Watch(func(error) { end() })()
+			}
+			if principal.Subject != "" && !access.HasKey() {
 				defer RecheckAccess(req.Context(), t.chains.newAccessCheck(principal, req.Header.Values("Authorization")), func(error) { end() })()
 			}
-			if kept := recheck.Of(req.Context()); kept.HasTenant() {
+			if kept := recheck.Of(req.Context()); kept.NeedsChecks() {
 				defer RecheckAccess(kept.Context(), kept.Check, func(error) { end() })()
 			}
 			if req.Method == http.MethodHead {

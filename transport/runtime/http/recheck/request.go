@@ -33,6 +33,8 @@ var (
 // Chain is a handler inside a module's middleware. Only the requests from [Chain.Keep] can be checked again.
 type Chain struct {
 	http.Handler
+	// KeepsTenant is true if the middleware cannot change a request's tenant, because holon has added all of it. Set it before serving.
+	KeepsTenant bool
 
 	unconfirmedWarning, uncoveredWarning rate.Sometimes
 }
@@ -77,7 +79,10 @@ func Of(ctx context.Context) *Request {
 	return kept
 }
 
-// HasTenant reports whether the middleware has given the request a tenant. Only then is there anything to check. r may be nil.
+// NeedsChecks reports whether the request has a tenant that the middleware may take away. r may be nil.
+func (r *Request) NeedsChecks() bool { return r.HasTenant() && !r.chain.KeepsTenant }
+
+// HasTenant reports whether the request has passed the middleware with a tenant. r may be nil.
 func (r *Request) HasTenant() bool {
 	if r == nil {
 		return false
@@ -166,7 +171,7 @@ func Covers(ctx context.Context, id string) bool {
 	}
 	r.chain.uncoveredWarning.Do(func() {
 		r.log().Warn("a feed disconnects its clients every 5 s, because the handler sets their tenant, and holon cannot check it again",
-			"hint", "set the tenant in a middleware that you pass to modules.RouteMiddleware")
+			"hint", "give the route a Tenant rule, or set the tenant in a middleware that you pass to modules.RouteMiddleware")
 	})
 	return false
 }

@@ -1,0 +1,41 @@
+package web
+
+import (
+	"context"
+
+	"holon/transport/contract"
+)
+
+// TenantDirectory tells the gateway which tenants exist and who their members are, for the routes with a [contract.TenantRule]. T is the
+// type of the tenant's context value. A program declares it with modules.TenantDirectory.
+//
+// The methods are called concurrently, and must return when their context ends. They are called for each request, and each second for an
+// open stream, so they should use a cache. If its entries are at most 3 s old, a removal takes effect everywhere within 5 s.
+type TenantDirectory[T any] interface {
+	// Roles returns all roles that a rule may name. It is called once, before the gateway starts.
+	Roles() []string
+	// Find returns status.NotFound for an unknown tenant. After any other error, the request gets 503.
+	Find(ctx context.Context, q TenantQuery) (Membership[T], error)
+	// AuthenticateKey checks a bearer token if it is one of the directory's own API keys. For any other token, it must return false for
+	// isOwn without a lookup. An invalid key gets status.Unauthenticated.
+	//
+	// p needs a Subject, a Key, and Scopes such as [contract.ScopeAll]. Its Roles are ignored, because Find supplies those in the tenant.
+	AuthenticateKey(ctx context.Context, token string) (p contract.Principal, isOwn bool, err error)
+}
+
+// TenantQuery is what a request says about its tenant.
+type TenantQuery struct {
+	// Name is the value of the rule's path parameter. With ByHost, Host is set instead, in lower case and without a port. A client can
+	// send any text in either.
+	Name, Host string
+	// Caller is anonymous on a public route, unless that has identified a user.
+	Caller contract.Principal
+	Rule   contract.TenantRule
+}
+
+// Membership is a tenant, and what the caller is there. Roles counts only if IsMember is true.
+type Membership[T any] struct {
+	Tenant   T
+	IsMember bool
+	Roles    []string
+}
