@@ -6,6 +6,7 @@ import (
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/db/sqldriver"
 	"holon/modules/runtime/db/sqlrows"
+	"holon/modules/runtime/db/tenanttables"
 	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/deploy/migrate"
 )
@@ -39,6 +40,8 @@ type Reader interface {
 	SQLReadPool() sqldriver.Pool
 	// InternalQuerier returns a pool for reading holon's own tables.
 	InternalQuerier() sqlrows.Querier
+	// TenantTables says whose rows each table has. The module must have tenants.
+	TenantTables(context.Context) (tenanttables.Declarations, error)
 }
 
 // Reporter describes the state of an engine, for health checks and metrics.

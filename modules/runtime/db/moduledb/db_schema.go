@@ -6,6 +6,7 @@ import (
 
 	"holon/modules/runtime/db/pg"
 	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/tenanttables"
 	"holon/modules/runtime/deploy/migrate"
 )
 
@@ -33,6 +34,18 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 		_, err := d.parts.Migrations.NeedsMigration(ctx, d.engine.InternalQuerier())
 		return err
 	})
+}
+
+// TenantTables says whose rows each table of the open database has. The result is empty for a module without tenants.
+func (d *DB) TenantTables(ctx context.Context) (declared tenanttables.Declarations, err error) {
+	if d.Tenant() == "" {
+		return declared, nil
+	}
+	err = d.gate.WhileOpen(func() (err error) {
+		declared, err = d.engine.TenantTables(ctx)
+		return d.engine.TranslateError(err)
+	})
+	return declared, err
 }
 
 // NeedsMigration reports whether the database behind the connection db lacks any of this binary's migrations. It returns a

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pressly/goose/v3"
@@ -19,6 +20,8 @@ import (
 // declaredTable is what the policies of a table say about its rows.
 type declaredTable struct {
 	name, tenantColumn string
+	// writeColumns are the columns that policies for writes compare with the tenant, and readColumns those of policies for SELECT.
+	writeColumns, readColumns []string
 	// isShared is true if the module declares the table as shared, or if it is holon's.
 	hasPolicy, isShared bool
 	// isOpen is true if a permissive policy is USING (true) for everybody, and isOpenForWrites if that is not only for SELECT.
@@ -28,26 +31,45 @@ type declaredTable struct {
 
 type tablesByID map[int64]*declaredTable
 
-// policy is a row of pg_policy. Its expression is empty if it has no USING.
+// policy is a row of pg_policy. Its expression is empty if it has no USING, and check if it has no WITH CHECK.
 type policy struct {
-	expression                              string
+	expression, check                       string
 	isPermissive, isForPublic, isForReading bool
 }
 
 func (t *declaredTable) add(p policy, tenant tenancy.Name) {
-	condition, _ := sqltree.Parse(p.expression)
-	column := tenanttables.ColumnIn(condition, tenant)
+	columns := columnsIn(p.expression, tenant)
+	column := cmp.Or(columns...)
 	opens := p.isPermissive && p.isForPublic && p.expression == "true"
 	t.tenantColumn = cmp.Or(t.tenantColumn, column)
 	t.isOpen = t.isOpen || opens
 	t.isOpenForWrites = t.isOpenForWrites || opens && !p.isForReading
 	t.isRestricted = t.isRestricted || !p.isPermissive && column != ""
+	if p.isForReading {
+		t.readColumns = append(t.readColumns, columns...)
+	} else {
+		t.writeColumns = slices.Concat(t.writeColumns, columns, columnsIn(p.check, tenant))
+	}
+}
+
+func columnsIn(expression string, tenant tenancy.Name) []string {
+	condition, _ := sqltree.Parse(expression)
+	return tenanttables.ColumnsIn(condition, tenant)
+}
+
+// ownerColumns leaves out a column that only lets a tenant see the rows which another one writes.
+func (t *declaredTable) ownerColumns() []string {
+	columns := t.writeColumns
+	if len(columns) == 0 {
+		columns = t.readColumns
+	}
+	return slices.Compact(slices.Sorted(slices.Values(columns)))
 }
 
 // selectPolicies yields each table of the schemas $1 with each of its policies. A partition follows its table, and the table of an extension
 // is not the team's.
 const selectPolicies = `SELECT c.oid::bigint, nspname::text, relname::text, polname IS NOT NULL, coalesce(pg_get_expr(polqual, c.oid), ''),
-		polpermissive IS TRUE, (0 = ANY (polroles)) IS TRUE, (polcmd = 'r') IS TRUE
+		coalesce(pg_get_expr(polwithcheck, c.oid), ''), polpermissive IS TRUE, (0 = ANY (polroles)) IS TRUE, (polcmd = 'r') IS TRUE
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace LEFT JOIN pg_policy ON polrelid = c.oid
 	WHERE nspname = ANY ($1::text[]) AND relkind IN ('r', 'p') AND (relrowsecurity OR NOT relispartition)
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
@@ -60,7 +82,7 @@ func (p tenantProtection) readTables(ctx context.Context, db sqlrows.Querier) (a
 	var schema, name string
 	var hasPolicy bool
 	var row policy
-	into := []any{&id, &schema, &name, &hasPolicy, &row.expression, &row.isPermissive, &row.isForPublic, &row.isForReading}
+	into := []any{&id, &schema, &name, &hasPolicy, &row.expression, &row.check, &row.isPermissive, &row.isForPublic, &row.isForReading}
 	err = sqlrows.ForEach(ctx, db, selectPolicies, []any{p.schemas}, into, func() {
 		if byID[id] == nil {
 			byID[id] = &declaredTable{name: name, hasPolicy: hasPolicy, isShared: p.isShared(schema, name)}
@@ -69,6 +91,28 @@ func (p tenantProtection) readTables(ctx context.Context, db sqlrows.Querier) (a
 		byID[id].add(row, p.migrations.Tenant)
 	})
 	return all, byID, err
+}
+
+const selectForeignTables = `SELECT c.oid::bigint, nspname::text, relname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+	WHERE nspname = ANY ($1::text[]) AND relkind = 'f' AND NOT relispartition`
+
+// TenantTables reads the catalog each time, because another replica may have migrated the schema.
+func (e *Engine) TenantTables(ctx context.Context) (tenanttables.Declarations, error) {
+	p := e.schema.protection()
+	d := tenanttables.Declarations{Schemas: p.schemas, Role: e.pools.tenancy.TenantsRole()}
+	_, byID, err := p.readTables(ctx, e.pools.internal)
+	if err != nil {
+		return d, err
+	}
+	for id, t := range byID {
+		d.Tables = append(d.Tables, tenanttables.Table{ID: id, Name: t.name, OwnerColumns: t.ownerColumns(), IsShared: t.isShared || t.isOpen})
+	}
+	var id int64
+	var schema, name string
+	err = sqlrows.ForEach(ctx, e.pools.internal, selectForeignTables, []any{p.schemas}, []any{&id, &schema, &name}, func() {
+		d.Tables = append(d.Tables, tenanttables.Table{ID: id, Name: name, IsShared: p.isShared(schema, name)})
+	})
+	return d, err
 }
 
 // isShared takes no table of an adopted schema for holon's, whatever its name.

@@ -109,6 +109,9 @@ func Cast(value, typ string) string {
 	return fmt.Sprintf("%svalue(%s, '%s', '')", functionPrefix, value, typ)
 }
 
+// CastText returns the value that the SQL of [Cast] has for a text.
+func CastText(text, typ string) (driver.Value, error) { return typeNamed(typ).convert(text) }
+
 // checkedValue implements holon_value(value, type, column), which converts a value for a column. column is empty for a cast.
 func checkedValue(args []driver.Value) (driver.Value, error) {
 	typ := typeArgument(args[1])

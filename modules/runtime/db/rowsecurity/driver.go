@@ -41,6 +41,9 @@ func (e *Enforcer) Activate(ctx context.Context, s *Schema, writer *sql.Conn) er
 	return nil
 }
 
+// Schema returns the argument of Activate.
+func (e *Enforcer) Schema() *Schema { return e.schema.Load() }
+
 // WrapConnector wraps SQLite's own connector.
 func (e *Enforcer) WrapConnector(inner driver.Connector) driver.Connector { return connector{inner, e} }
 

@@ -72,6 +72,24 @@ func ReadSchema(ctx context.Context, db sqlrows.Querier, declared Declarations) 
 // Gaps describes each way in which a tenant could reach the rows of another, and each policy that cannot be enforced.
 func (s *Schema) Gaps() []string { return s.gaps }
 
+// Tables returns the declaration of each table that the file had at the start.
+func (s *Schema) Tables() (tables []tenanttables.Table) {
+	for name, policy := range s.saved {
+		t := tenanttables.Table{Name: name, IsShared: policy == nil || policy.IsTrue}
+		if !t.IsShared {
+			t.OwnerColumns = []string{policy.Column}
+			t.Cast = policy.Setting.Type
+		}
+		tables = append(tables, t)
+	}
+	for name, t := range s.protected {
+		if t.policy == nil {
+			tables = append(tables, tenanttables.Table{Name: name})
+		}
+	}
+	return tables
+}
+
 // selectObjects leaves out SQLite's own tables, and those in which a virtual table keeps its data. An object's columns are separated by
 // line breaks.
 const selectObjects = `SELECT coalesce(t.type, s.type), lower(s.name), s.sql, coalesce(NOT t.wr, false),

@@ -7,6 +7,7 @@ import (
 
 	"holon/modules/runtime/db/rowsecurity"
 	"holon/modules/runtime/db/sqlrows"
+	"holon/modules/runtime/db/tenanttables"
 	"holon/modules/runtime/deploy/migrate"
 )
 
@@ -25,6 +26,11 @@ func readPolicies(ctx context.Context, db sqlrows.Querier, migrations *migrate.S
 		return nil, "", err
 	}
 	return schema, strings.Join(schema.Gaps(), "; "), nil
+}
+
+// TenantTables returns what the start has found. Later statements can create only shared tables.
+func (e *Engine) TenantTables(context.Context) (tenanttables.Declarations, error) {
+	return tenanttables.Declarations{Tables: e.policies.Schema().Tables()}, nil
 }
 
 // enforcePolicies makes all later statements of a module with tenants run as their tenant. It must follow newWriter, because a change of

@@ -2,7 +2,6 @@ package tenanttables
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"holon/modules/runtime/db/sqltree"
@@ -88,21 +87,20 @@ func ParseCondition(ns sqltree.Nodes, table string) Condition {
 	return Condition{Column: column, Setting: setting}
 }
 
-// ColumnIn returns the column that a policy's expression compares with the tenant, also beside other conditions. It is empty if there is
-// none.
-func ColumnIn(ns sqltree.Nodes, name tenancy.Name) (column string) {
+// ColumnsIn returns the columns that a policy's expression compares with the tenant, also beside other conditions.
+func ColumnsIn(ns sqltree.Nodes, name tenancy.Name) (columns []string) {
 	ns = withoutParentheses(ns)
 	parts := ns.Split("AND", "OR")
 	if len(parts) < 2 || ns.IsQuery() {
 		if c := ParseCondition(ns, ""); c.Setting.Name == SettingOf(name) {
-			return c.Column
+			return []string{c.Column}
 		}
-		return ""
+		return nil
 	}
-	for _, part := range slices.Backward(parts) {
-		column = cmp.Or(ColumnIn(part, name), column)
+	for _, part := range parts {
+		columns = append(columns, ColumnsIn(part, name)...)
 	}
-	return column
+	return columns
 }
 
 func withoutParentheses(ns sqltree.Nodes) sqltree.Nodes {

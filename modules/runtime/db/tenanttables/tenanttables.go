@@ -9,6 +9,27 @@ import (
 	"holon/transport/runtime/tenancy"
 )
 
+// Declarations say whose rows each table of an open database has.
+type Declarations struct {
+	Tables []Table
+	// Schemas are the module's own and the one that it has adopted, and Role is that of the tenants. SQLite has neither.
+	Schemas []string
+	Role    string
+}
+
+// Table is what the module and the policies declare about one table.
+type Table struct {
+	// ID is the table's OID on PostgreSQL.
+	ID   int64
+	Name string
+	// OwnerColumns has the columns, in lower case, that say to which tenant a row belongs. A tenants' table should have one.
+	OwnerColumns []string
+	// Cast is the type to which a policy on SQLite casts the tenant, or empty.
+	Cast string
+	// IsShared is true if the table needs no such column.
+	IsShared bool
+}
+
 // UndeclaredGap returns the gap of a table that neither has a tenant's column nor is shared.
 func UndeclaredGap(name tenancy.Name, table string) string {
 	return fmt.Sprintf("nothing says whose rows the table %[1]s has: add ALTER TABLE %[1]s ENABLE ROW LEVEL SECURITY and "+

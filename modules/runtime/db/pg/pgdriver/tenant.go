@@ -44,6 +44,9 @@ func (t *Tenancy) Activate(roles Roles, reading *sql.DB) {
 	t.roles.Store(&roles)
 }
 
+// TenantsRole returns the role to which policies apply. t must be active.
+func (t *Tenancy) TenantsRole() string { return t.roles.Load().Tenants }
+
 // identityOf returns the zero value if t is not active yet.
 func (t *Tenancy) identityOf(ctx context.Context) identity {
 	if t.roles.Load() == nil {
