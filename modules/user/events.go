@@ -15,8 +15,7 @@ type Changed struct {
 	At      time.Time `json:"at"`
 }
 
-// The module's topics. Their key is the account's ID. Only changes of the profile are published, not changes of the account's roles or
-// order totals.
+// The module's topics. Their key is the account's ID. Only changes of the profile are published, not changes of the account's roles.
 //
 // A person may belong to several tenants. So in a program with tenants, the handlers of WasUpdated and WasDeleted see the rows of all. A new
 // account has no rows yet, and the handlers of WasCreated get no tenant.

@@ -78,7 +78,7 @@ func TestLinksOverSMTP(t *testing.T) {
 	const ada = "ada@example.com"
 
 	id := post("/users", map[string]string{"name": "Ada", "email": ada, "password": password}).
-		OK(t, http.StatusCreated, "id", "name", "email", "created_at", "updated_at", "order_count", "order_totals")["id"].(string)
+		OK(t, http.StatusCreated, "id", "name", "email", "created_at", "updated_at")["id"].(string)
 	post("/sessions", map[string]string{"email": ada, "password": password}).Problem(t, http.StatusForbidden, "email_not_verified")
 	path, verification := open()
 	require.Equal(t, http.StatusNoContent, post(path, map[string]string{"token": verification}).Status)

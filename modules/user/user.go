@@ -14,9 +14,7 @@ import (
 	"time"
 )
 
-// User is an account. The version and the change events cover the user's profile, such as the name and the email address. They do not
-// cover the order count and totals. Those two fields are updated from the order module's events, usually moments after an order
-// changes.
+// User is an account. The version and the change events cover the user's profile, such as the name and the email address.
 type User struct {
 	ID        string    `json:"id"`
 	Name      string    `json:"name"`
@@ -26,8 +24,9 @@ type User struct {
 	UpdatedAt time.Time `json:"updated_at"`
 	// Version starts at 1 and grows with each change of the profile.
 	Version int64 `json:"version"`
-	// OrderCount and OrderTotals count all orders that are not cancelled. OrderTotals is in minor units by currency, and leaves out
-	// currencies without such orders. A total is capped at math.MaxInt64.
+	// OrderCount and OrderTotals are only for a program with the example shop, and are empty in any other. They count all orders that are
+	// not cancelled, usually moments after an order changes, and are no part of the profile. OrderTotals is in minor units by currency, and
+	// leaves out currencies without such orders. A total is capped at math.MaxInt64.
 	OrderCount  int64            `json:"order_count"`
 	OrderTotals map[string]int64 `json:"order_totals"`
 	// EmailVerified is true if the user has opened a link that was mailed to Email, or if an operator has marked the address verified.

@@ -91,14 +91,17 @@ func (f clientFinder) ownersOf(key wiring.Key) (owners []string) {
 // activeSubscribers returns a module's subscribers, without the optional ones that have no publisher in the program.
 func activeSubscribers(all []Module, listed []contract.Subscriber) []contract.Subscriber {
 	listed = slices.Clone(listed)
-	isPublished := func(t contract.AnyTopic) bool { // another schema counts too, so that the publisher's outbox refuses it
-		return t == nil || slices.ContainsFunc(all, func(m Module) bool {
-			return slices.ContainsFunc(m.Contract.Topics, func(own contract.AnyTopic) bool {
-				return own != nil && own.Info().Name == t.Info().Name && own.Info().Event == t.Info().Event
-			})
-		})
-	}
+	isPublished := func(t contract.AnyTopic) bool { return t == nil || IsPublished(all, t) }
 	return slices.DeleteFunc(listed, func(s contract.Subscriber) bool { return s.Optional && !slices.ContainsFunc(s.Topics, isPublished) })
+}
+
+// IsPublished reports whether a module has a topic with the name and the type of t. Another schema counts too, so that the publisher's
+// outbox refuses it.
+func IsPublished(all []Module, t contract.AnyTopic) bool {
+	isSame := func(own contract.AnyTopic) bool {
+		return own != nil && own.Info().Name == t.Info().Name && own.Info().Event == t.Info().Event
+	}
+	return slices.ContainsFunc(all, func(m Module) bool { return slices.ContainsFunc(m.Contract.Topics, isSame) })
 }
 
 // FindOrAddSubscriber replaces list with a copy, and returns its subscriber with the name of s. If there is none, it adds s.

@@ -20,6 +20,7 @@ import (
 	"holon/transport/capacity"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/web"
 )
 
 // Module is the user module without options.
@@ -57,9 +58,23 @@ func With(o Options) modules.Module {
 			modules.On(order.WasCancelled, (*core.OrderTotals).OrderChanged),
 			modules.Forget((*core.OrderTotals).ForgetOrders)))
 	if !o.NoRoutes {
-		m = m.With(modules.Routes(api.AddRoutes))
+		m = m.With(modules.Routes(addRoutes))
 	}
 	return m
+}
+
+// addRoutes shows the order totals of accounts only in a program with the example shop.
+func addRoutes(a *web.API, program kernel.Placement, service user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles,
+	links user.Links, checker user.LinkChecker, support user.Support, devices user.Devices,
+) {
+	clients := api.Clients{
+		Service: service, Sessions: sessions, Passwords: passwords, Roles: roles, Links: links, LinkChecker: checker, Support: support, Devices: devices,
+	}
+	if kernel.IsPublished(program.All, order.WasCreated) {
+		api.AddRoutesWithOrders(a, clients)
+	} else {
+		api.AddRoutes(a, clients)
+	}
 }
 
 // contractImplementation implements all methods of the module's contract, by embedding core.Core and the service that handles the

@@ -13,6 +13,8 @@ import (
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
+	"holon/modules/order"
+	"holon/modules/runtime/kernel"
 	"holon/modules/user"
 	"holon/transport/contract"
 )
@@ -32,7 +34,7 @@ func newUserListCommand(e program.CommandEnvironment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "ls", Short: "list the accounts with their roles", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
-			all := user.Page{Items: []user.User{}}
+			var all []user.User
 			for r, more := (user.ListRequest{Limit: contract.MaxPageLimit}), true; more; more = r.Cursor != "" {
 				var page user.Page
 				if err := finder.Post(c, e, "/user/list", r, &page); err != nil {
@@ -40,15 +42,19 @@ func newUserListCommand(e program.CommandEnvironment) *cobra.Command {
 				}
 				for _, u := range page.Items {
 					if role == "" || slices.Contains(u.Roles, role) {
-						all.Items = append(all.Items, u)
+						all = append(all, u)
 					}
 				}
 				r.Cursor = page.NextCursor
 			}
 			if output == "json" {
-				return terminal.PrintJSON(c, all)
+				items := make([]any, len(all))
+				for i, u := range all {
+					items[i] = accountJSON(e.Program, u)
+				}
+				return terminal.PrintJSON(c, map[string]any{"items": items})
 			}
-			return writeAccounts(c.OutOrStdout(), all.Items...)
+			return writeAccounts(c.OutOrStdout(), all...)
 		},
 	}
 	c.Flags().StringVar(&role, "role", "", "only the accounts with this role, such as admin")
@@ -68,7 +74,7 @@ func newUserFindCommand(e program.CommandEnvironment) *cobra.Command {
 				return err
 			}
 			if output == "json" {
-				return terminal.PrintJSON(c, u)
+				return terminal.PrintJSON(c, accountJSON(e.Program, u))
 			}
 			return writeAccounts(c.OutOrStdout(), u)
 		},
@@ -76,6 +82,19 @@ func newUserFindCommand(e program.CommandEnvironment) *cobra.Command {
 	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
+}
+
+// accountJSON returns an account as the commands print it. It has order totals only in a program with the example shop.
+func accountJSON(p program.Program, u user.User) any {
+	if kernel.IsPublished(p.Modules, order.WasCreated) {
+		return u
+	}
+	return struct {
+		user.User
+		// These hide the fields of User.
+		OrderCount  struct{} `json:"order_count,omitzero"`
+		OrderTotals struct{} `json:"order_totals,omitzero"`
+	}{User: u}
 }
 
 func writeAccounts(w io.Writer, accounts ...user.User) error {

@@ -13,16 +13,17 @@ import (
 )
 
 // accessRoutes are the routes for an account's sessions, password, roles and suspension.
-type accessRoutes struct {
+type accessRoutes[P any] struct {
 	sessions  user.Sessions
 	passwords user.Passwords
 	roles     user.Roles
 	support   user.Support
+	toProfile func(user.User) P
 }
 
 // register adds the routes to the API. If another module serves one of the paths, that module's
 // route wins (the option Yields). Programs written for an earlier release may have their own routes at these paths.
-func (r accessRoutes) register(a *web.API) {
+func (r accessRoutes[P]) register(a *web.API) {
 	const aboutCallers = "For the account's owner and admins. API keys are not accepted. "
 	endCodes := []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions/refresh", ID: "refresh-session", Summary: "Get new tokens",
@@ -64,7 +65,7 @@ type refreshSessionIn struct {
 	}
 }
 
-func (r accessRoutes) refresh(ctx context.Context, in *refreshSessionIn) (*loginOut, error) {
+func (r accessRoutes[P]) refresh(ctx context.Context, in *refreshSessionIn) (*loginOut, error) {
 	if in.Body == nil || in.Body.RefreshToken == "" {
 		return r.refreshSessionFromCookie(ctx)
 	}
@@ -74,7 +75,7 @@ func (r accessRoutes) refresh(ctx context.Context, in *refreshSessionIn) (*login
 
 // refreshSessionFromCookie refreshes a session with the refresh token from the browser's cookie. The new tokens are not put into the
 // response body. Otherwise any script on the page could obtain the tokens that the HttpOnly cookie is meant to hide.
-func (r accessRoutes) refreshSessionFromCookie(ctx context.Context) (*loginOut, error) {
+func (r accessRoutes[P]) refreshSessionFromCookie(ctx context.Context) (*loginOut, error) {
 	token := web.RefreshTokenOf(ctx)
 	if token == "" {
 		return nil, status.New(status.Unauthenticated, "", "the request has no refresh token").
@@ -116,7 +117,7 @@ type accountSessionsOut struct {
 	}
 }
 
-func (r accessRoutes) listSessions(ctx context.Context, in *AccountIDQueryParam) (*accountSessionsOut, error) {
+func (r accessRoutes[P]) listSessions(ctx context.Context, in *AccountIDQueryParam) (*accountSessionsOut, error) {
 	list, err := r.sessions.ListSessions(ctx, user.ListSessionsRequest{ID: in.accountID(ctx)})
 	current := user.SessionID(web.TokenOf(ctx))
 	out := &accountSessionsOut{}
@@ -129,7 +130,7 @@ func (r accessRoutes) listSessions(ctx context.Context, in *AccountIDQueryParam)
 	return out, err
 }
 
-func (r accessRoutes) signOut(ctx context.Context, _ *struct{}) (*struct{}, error) {
+func (r accessRoutes[P]) signOut(ctx context.Context, _ *struct{}) (*struct{}, error) {
 	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: contract.PrincipalOf(ctx).Subject, Session: user.SessionID(web.TokenOf(ctx)), Current: true})
 	if err == nil {
 		web.ClearTokens(ctx)
@@ -142,12 +143,12 @@ type endSessionIn struct {
 	AccountIDQueryParam
 }
 
-func (r accessRoutes) endSession(ctx context.Context, in *endSessionIn) (*struct{}, error) {
+func (r accessRoutes[P]) endSession(ctx context.Context, in *endSessionIn) (*struct{}, error) {
 	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.accountID(ctx), Session: in.ID, Current: in.ID == user.SessionID(web.TokenOf(ctx))})
 	return nil, err
 }
 
-func (r accessRoutes) endAllSessions(ctx context.Context, in *AccountIDQueryParam) (*struct{}, error) {
+func (r accessRoutes[P]) endAllSessions(ctx context.Context, in *AccountIDQueryParam) (*struct{}, error) {
 	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.accountID(ctx)})
 	if err == nil && in.accountID(ctx) == contract.PrincipalOf(ctx).Subject {
 		web.ClearTokens(ctx)
@@ -163,7 +164,7 @@ type changeAccountPasswordIn struct {
 	}
 }
 
-func (r accessRoutes) changePassword(ctx context.Context, in *changeAccountPasswordIn) (*loginOut, error) {
+func (r accessRoutes[P]) changePassword(ctx context.Context, in *changeAccountPasswordIn) (*loginOut, error) {
 	s, err := r.passwords.ChangePassword(ctx, user.ChangePasswordRequest{
 		ID: in.ID, Current: in.Body.Current, Password: in.Body.Password, Client: clientIP(ctx), DeviceToken: web.DeviceTokenOf(ctx),
 	})
@@ -177,14 +178,14 @@ type setAccountRolesIn struct {
 	}
 }
 
-func (r accessRoutes) setRoles(ctx context.Context, in *setAccountRolesIn) (*profileOut, error) {
+func (r accessRoutes[P]) setRoles(ctx context.Context, in *setAccountRolesIn) (*profileOut[P], error) {
 	u, err := r.roles.SetRoles(ctx, user.SetRolesRequest{ID: in.ID, Roles: in.Body.Roles})
-	return &profileOut{ETag: etag(u.Version), Body: toProfile(u)}, err
+	return &profileOut[P]{ETag: etag(u.Version), Body: r.toProfile(u)}, err
 }
 
-func (r accessRoutes) suspensionHandler(suspended bool) func(context.Context, *IDPathParam) (*profileOut, error) {
-	return func(ctx context.Context, in *IDPathParam) (*profileOut, error) {
+func (r accessRoutes[P]) suspensionHandler(suspended bool) func(context.Context, *IDPathParam) (*profileOut[P], error) {
+	return func(ctx context.Context, in *IDPathParam) (*profileOut[P], error) {
 		u, err := r.support.SetSuspended(ctx, user.SetSuspendedRequest{ID: in.ID, Suspended: suspended})
-		return &profileOut{ETag: etag(u.Version), Body: toProfile(u)}, err
+		return &profileOut[P]{ETag: etag(u.Version), Body: r.toProfile(u)}, err
 	}
 }

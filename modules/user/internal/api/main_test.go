@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"net/http"
+	"slices"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -15,7 +16,10 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // profileFields are the fields of an account in an HTTP response.
-var profileFields = []string{"id", "name", "email", "created_at", "updated_at", "order_count", "order_totals"}
+var profileFields = []string{"id", "name", "email", "created_at", "updated_at"}
+
+// shopProfileFields are those in a program with the shop.
+var shopProfileFields = append(slices.Clip(profileFields), "order_count", "order_totals")
 
 // sessionFields are the fields of the response to a sign-in.
 var sessionFields = []string{"access_token", "token_type", "expires_in", "refresh_token", "session_id", "user_id"}

@@ -31,8 +31,6 @@ func TestPostUsers(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, "Z", made["created_at"].(string)[len(made["created_at"].(string))-1:], "in UTC")
 			require.WithinDuration(t, time.Now(), at, time.Minute)
-			require.EqualValues(t, 0, made["order_count"])
-			require.Equal(t, object{}, made["order_totals"])
 		})
 		t.Run("409 for an address that is taken", func(t *testing.T) {
 			p := post(t, object{"name": "Eve", "email": "ADA@example.com", "password": modulestest.Password}).

@@ -22,7 +22,7 @@ type loginOut struct {
 	Body         user.Session
 }
 
-func (r *accountRoutes) login(ctx context.Context, in *loginIn) (*loginOut, error) {
+func (r *accountRoutes[P]) login(ctx context.Context, in *loginIn) (*loginOut, error) {
 	deviceToken := web.DeviceTokenOf(ctx)
 	err := web.AdmitDevice(ctx, func() string {
 		// After an error, the device is unknown and the rate limit holds.
@@ -73,7 +73,7 @@ type jwksOut struct {
 
 // publicKeys serves the public keys. Clients may cache them for 30 seconds, because a new key is published for longer than that before
 // it signs.
-func (r *accountRoutes) publicKeys(ctx context.Context, _ *struct{}) (*jwksOut, error) {
+func (r *accountRoutes[P]) publicKeys(ctx context.Context, _ *struct{}) (*jwksOut, error) {
 	set, err := r.service.Keys(ctx, user.KeysRequest{})
 	if err != nil {
 		return nil, err

@@ -13,12 +13,26 @@ import (
 	"holon/transport/web"
 )
 
-// AddRoutes adds the module's HTTP routes. They call the module through its clients, so they also work on a node that does not run
-// it.
-func AddRoutes(a *web.API, s user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles, links user.Links,
-	checker user.LinkChecker, support user.Support, devices user.Devices,
-) {
-	r := &accountRoutes{service: s, support: support, devices: devices, hasOtherUsers: a.HasOtherUsers()}
+// Clients are the module's clients. The routes call the module through them, so they also work on a node that does not run it.
+type Clients struct {
+	Service     user.Service
+	Sessions    user.Sessions
+	Passwords   user.Passwords
+	Roles       user.Roles
+	Links       user.Links
+	LinkChecker user.LinkChecker
+	Support     user.Support
+	Devices     user.Devices
+}
+
+// AddRoutes adds the module's HTTP routes.
+func AddRoutes(a *web.API, c Clients) {
+	addRoutes(a, c, "Use the ETag for If-Match, not for caching.", toProfile)
+}
+
+// addRoutes adds the routes, whose responses show an account as a P. aboutETag is a sentence for the OpenAPI document.
+func addRoutes[P any](a *web.API, c Clients, aboutETag string, toProfile func(user.User) P) {
+	r := &accountRoutes[P]{service: c.Service, support: c.Support, devices: c.Devices, hasOtherUsers: a.HasOtherUsers(), toProfile: toProfile}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/users", ID: "register", Summary: "Create an account",
 		About:  "If the operator has closed sign-up, only admins can create accounts.",
 		Access: web.Public, Knows: true, Status: http.StatusCreated, NeedsClient: true,
@@ -27,7 +41,7 @@ func AddRoutes(a *web.API, s user.Service, sessions user.Sessions, passwords use
 		About: "For admins. Sorted by ID, so the oldest come first, apart from imported IDs.",
 		Codes: []status.Code{status.PermissionDenied}}, r.list)
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/users/{id}", ID: "get-user", Summary: "Read an account",
-		About: "For the account's owner and admins. Use the ETag for If-Match, not for caching: it does not cover the order totals.",
+		About: "For the account's owner and admins. " + aboutETag,
 		Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.get)
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/users/me", ID: "get-current-user", Summary: "Read the signed-in account",
 		About:  "For an API key, returns the key's owner. A user without an account, as from another issuer, gets 404.",
@@ -49,38 +63,37 @@ func AddRoutes(a *web.API, s user.Service, sessions user.Sessions, passwords use
 		Summary: "Read the public keys of access tokens",
 		About:   "Returns the current, previous and next keys as a JSON Web Key Set (RFC 7517).",
 		Access:  web.Public, Lenient: true}, r.publicKeys)
-	accessRoutes{sessions, passwords, roles, support}.register(a)
-	addLinkRoutes(a, links, checker)
+	accessRoutes[P]{c.Sessions, c.Passwords, c.Roles, c.Support, toProfile}.register(a)
+	addLinkRoutes(a, c.Links, c.LinkChecker)
 }
 
 // accountRoutes are the routes for accounts, the sign-in and the public keys.
-type accountRoutes struct {
+type accountRoutes[P any] struct {
 	service user.Service
 	support user.Support
 	// hasOtherUsers is true if the program brings its own users. A stranger must then not become one by signing up.
 	hasOtherUsers bool
 	devices       user.Devices
+	toProfile     func(user.User) P
 }
 
 // profile is an account in an HTTP response.
 type profile struct {
-	ID          string           `json:"id"`
-	Name        string           `json:"name"`
-	Email       string           `json:"email"`
-	Verified    bool             `json:"email_verified,omitempty" doc:"Absent until the address is verified."`
-	Pending     string           `json:"pending_email,omitempty" doc:"A new address, which replaces email once it is verified."`
-	MailLimited bool             `json:"mail_limited,omitempty" doc:"Set at sign-up if a rate limit blocked the mail. Request a link later."`
-	Suspended   bool             `json:"suspended,omitempty" doc:"Absent unless the account is suspended."`
-	Roles       []string         `json:"roles,omitempty" doc:"Absent for an account without roles."`
-	CreatedAt   time.Time        `json:"created_at"`
-	UpdatedAt   time.Time        `json:"updated_at"`
-	OrderCount  int64            `json:"order_count" doc:"The number of orders, except cancelled ones. It may lag briefly."`
-	OrderTotals map[string]int64 `json:"order_totals" doc:"The totals of those orders by currency, in minor units such as cents."`
+	ID          string    `json:"id"`
+	Name        string    `json:"name"`
+	Email       string    `json:"email"`
+	Verified    bool      `json:"email_verified,omitempty" doc:"Absent until the address is verified."`
+	Pending     string    `json:"pending_email,omitempty" doc:"A new address, which replaces email once it is verified."`
+	MailLimited bool      `json:"mail_limited,omitempty" doc:"Set at sign-up if a rate limit blocked the mail. Request a link later."`
+	Suspended   bool      `json:"suspended,omitempty" doc:"Absent unless the account is suspended."`
+	Roles       []string  `json:"roles,omitempty" doc:"Absent for an account without roles."`
+	CreatedAt   time.Time `json:"created_at"`
+	UpdatedAt   time.Time `json:"updated_at"`
 }
 
 func toProfile(u user.User) profile {
 	return profile{ID: u.ID, Name: u.Name, Email: u.Email, Verified: u.EmailVerified, Roles: u.Roles, CreatedAt: u.CreatedAt, UpdatedAt: u.UpdatedAt,
-		OrderCount: u.OrderCount, OrderTotals: u.OrderTotals, Pending: u.PendingEmail, MailLimited: u.MailLimited, Suspended: u.Suspended}
+		Pending: u.PendingEmail, MailLimited: u.MailLimited, Suspended: u.Suspended}
 }
 
 // clientIP returns the client's IP address, or "" if it is not known.
@@ -91,10 +104,10 @@ func clientIP(ctx context.Context) string {
 	return ""
 }
 
-type profileOut struct {
+type profileOut[P any] struct {
 	ETag     string `header:"ETag"`
 	Location string `header:"Location"`
-	Body     profile
+	Body     P
 }
 
 type registerIn struct {
@@ -105,10 +118,10 @@ type registerIn struct {
 	}
 }
 
-func (r *accountRoutes) register(ctx context.Context, in *registerIn) (*profileOut, error) {
+func (r *accountRoutes[P]) register(ctx context.Context, in *registerIn) (*profileOut[P], error) {
 	u, err := r.service.Register(ctx, user.RegisterRequest{Name: in.Body.Name, Email: in.Body.Email, Password: in.Body.Password, Client: clientIP(ctx),
 		ClosedByDefault: r.hasOtherUsers})
-	return &profileOut{ETag: etag(u.Version), Location: "/users/" + u.ID, Body: toProfile(u)}, err
+	return &profileOut[P]{ETag: etag(u.Version), Location: "/users/" + u.ID, Body: r.toProfile(u)}, err
 }
 
 // IDPathParam holds the ID of an account or a session from a request's URL path. The type is exported because the HTTP library huma
@@ -117,25 +130,25 @@ type IDPathParam struct {
 	ID string `path:"id" maxLength:"64"`
 }
 
-func (r *accountRoutes) get(ctx context.Context, in *IDPathParam) (*profileOut, error) {
+func (r *accountRoutes[P]) get(ctx context.Context, in *IDPathParam) (*profileOut[P], error) {
 	u, err := r.service.Get(ctx, user.GetRequest{ID: in.ID})
-	return &profileOut{ETag: etag(u.Version), Body: toProfile(u)}, err
+	return &profileOut[P]{ETag: etag(u.Version), Body: r.toProfile(u)}, err
 }
 
-type currentProfileOut struct {
+type currentProfileOut[P any] struct {
 	ETag         string `header:"ETag"`
 	CacheControl string `header:"Cache-Control"`
-	Body         profile
+	Body         P
 }
 
-func (r *accountRoutes) getCurrent(ctx context.Context, _ *struct{}) (*currentProfileOut, error) {
+func (r *accountRoutes[P]) getCurrent(ctx context.Context, _ *struct{}) (*currentProfileOut[P], error) {
 	u, err := r.currentAccount(ctx)
-	return &currentProfileOut{ETag: etag(u.Version), CacheControl: "no-store", Body: toProfile(u)}, err
+	return &currentProfileOut[P]{ETag: etag(u.Version), CacheControl: "no-store", Body: r.toProfile(u)}, err
 }
 
 // currentAccount returns the account at the path /users/me. That is the caller's own, unless an import has given an account the ID "me":
 // admins keep reading that account at its path.
-func (r *accountRoutes) currentAccount(ctx context.Context) (user.User, error) {
+func (r *accountRoutes[P]) currentAccount(ctx context.Context) (user.User, error) {
 	caller := contract.PrincipalOf(ctx)
 	if caller.Admin() {
 		if u, err := r.service.Get(ctx, user.GetRequest{ID: "me"}); status.CodeOf(err) != status.NotFound {
@@ -155,14 +168,14 @@ type updateIn struct {
 	}
 }
 
-func (r *accountRoutes) update(ctx context.Context, in *updateIn) (*profileOut, error) {
+func (r *accountRoutes[P]) update(ctx context.Context, in *updateIn) (*profileOut[P], error) {
 	version, err := in.version()
 	if err != nil {
 		return nil, err
 	}
 	u, err := r.service.Update(ctx, user.UpdateRequest{ID: in.ID, Name: in.Body.Name, Email: in.Body.Email, IfVersion: version,
 		CurrentPassword: in.Body.Current, Client: clientIP(ctx), DeviceToken: web.DeviceTokenOf(ctx)})
-	return &profileOut{ETag: etag(u.Version), Body: toProfile(u)}, err
+	return &profileOut[P]{ETag: etag(u.Version), Body: r.toProfile(u)}, err
 }
 
 type deleteIn struct {
@@ -170,7 +183,7 @@ type deleteIn struct {
 	IfMatchHeader
 }
 
-func (r *accountRoutes) delete(ctx context.Context, in *deleteIn) (*struct{}, error) {
+func (r *accountRoutes[P]) delete(ctx context.Context, in *deleteIn) (*struct{}, error) {
 	version, err := in.version()
 	if err != nil {
 		return nil, err
@@ -188,28 +201,28 @@ type listAccountsInput struct {
 	Email  string `query:"email" maxLength:"254" doc:"List only the account with this address, in any spelling. Encode a plus sign as %2B."`
 }
 
-type accountListOutput struct {
+type accountListOutput[P any] struct {
 	Body struct {
-		Items      []profile `json:"items"`
-		NextCursor string    `json:"next_cursor" doc:"Empty on the last page."`
-	}
+		Items      []P    `json:"items"`
+		NextCursor string `json:"next_cursor" doc:"Empty on the last page."`
+	} `nameHint:"AccountListOutputBody"`
 }
 
-func (r *accountRoutes) list(ctx context.Context, in *listAccountsInput) (*accountListOutput, error) {
+func (r *accountRoutes[P]) list(ctx context.Context, in *listAccountsInput) (*accountListOutput[P], error) {
 	page, err := r.readPage(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	out := &accountListOutput{}
+	out := &accountListOutput[P]{}
 	out.Body.NextCursor = page.NextCursor
-	out.Body.Items = make([]profile, len(page.Items))
+	out.Body.Items = make([]P, len(page.Items))
 	for i, u := range page.Items {
-		out.Body.Items[i] = toProfile(u)
+		out.Body.Items[i] = r.toProfile(u)
 	}
 	return out, nil
 }
 
-func (r *accountRoutes) readPage(ctx context.Context, in *listAccountsInput) (user.Page, error) {
+func (r *accountRoutes[P]) readPage(ctx context.Context, in *listAccountsInput) (user.Page, error) {
 	if in.Email == "" {
 		return r.service.List(ctx, user.ListRequest{Cursor: in.Cursor, Limit: in.Limit})
 	}
@@ -220,8 +233,8 @@ func (r *accountRoutes) readPage(ctx context.Context, in *listAccountsInput) (us
 	return user.Page{Items: []user.User{u}}, err
 }
 
-// etag returns the ETag for a version of an account. The ETag is suitable for If-Match but not for caching, because the order totals
-// in the response can change while the version stays the same.
+// etag returns the ETag for a version of an account. The ETag is suitable for If-Match but not for caching, because other fields
+// of the response can change while the version stays the same.
 func etag(version int64) string { return strconv.Quote("v" + strconv.FormatInt(version, 10)) }
 
 // IfMatchHeader is the If-Match header of a request that changes a profile.
