@@ -12,7 +12,7 @@
 //   - Calls: [Serve] serves the contract's methods. To call a module, take its interface in a constructor; see also [Uses] and [Needs].
 //   - HTTP: [Routes] adds typed routes, and [Handler] a plain http.Handler. [Feed] supplies the events for a stream.
 //   - Data: [Database] gives the module a database and an outbox. [Adopt], [Isolation] and [ReplyTable] fit it to what exists.
-//     [SharedCommits] lets its handlers and writes share transactions.
+//     [SharedCommits] lets its handlers and writes share transactions. [DeletesAccounts] erases an account's stored replies in all modules.
 //   - Events: [On] handles an event in a transaction, and [Job] outside of one. [Subscribe] gives them a name, a time limit, concurrency,
 //     retries and replay. [OnParked] reacts when they give up. [Watch] and [Missed] run on every instance. [Forget] and
 //     [ProvideState] correct data after a restore. [NeedsValues] names the context values that handlers and flows need.

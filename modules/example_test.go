@@ -219,6 +219,15 @@ func ExampleReplyTable() {
 	// Output: 42
 }
 
+func ExampleDeletesAccounts() {
+	type Deletion struct{ AccountID string }
+	wasDeleted := contract.Topic[Deletion]{Name: "people.deleted", Schema: 1, Key: func(d Deletion) string { return d.AccountID }}
+	people := modules.New(contract.Contract{Module: "people", Major: 1, Topics: []contract.AnyTopic{wasDeleted}},
+		modules.Database(nil), modules.DeletesAccounts(wasDeleted))
+	start(people).stop()
+	// Output:
+}
+
 func ExampleOn() {
 	migrations := fstest.MapFS{"00001_sold.sql": {Data: []byte("-- +goose Up\nCREATE TABLE sold (sku text NOT NULL);")}}
 	committed := make(chan string, 1)

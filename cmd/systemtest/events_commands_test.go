@@ -30,8 +30,8 @@ func TestParkedEvents(t *testing.T) {
 	o.awaitDelivered() // the other subscribers have their events too
 
 	list := o.runCommand(0, "events", "ls")
-	require.Contains(t, list, "backlog of node n1\n  FROM   SUBSCRIBER       OPEN  OLDEST  PARKED\n")
-	require.Contains(t, list, "  order  clerk.books      0     -       3\n")
+	require.Contains(t, list, "backlog of node n1\n  FROM   SUBSCRIBER            OPEN  OLDEST  PARKED\n")
+	require.Contains(t, list, "  order  clerk.books           0     -       3\n")
 	require.Contains(t, list, "conflict: the books are closed until somebody opens them, w…\n", "on one line, and short")
 	require.NotContains(t, o.runCommand(0, "events", "ls", "--topic", "user.created"), "backlog", "a filter asks for less")
 
@@ -92,7 +92,7 @@ func TestReplayedEvents(t *testing.T) {
 	require.Contains(t, o.runCommand(1, "events", "replay", "--subscriber", "clerk.mails", "--all"),
 		"holon: node n1: subscriber clerk.mails forbids replays: its effects would happen again")
 	require.Contains(t, o.runCommand(1, "events", "replay", "--subscriber", "user.order", "--all"),
-		`unknown subscriber "user.order"; the subscribers are clerk.books, clerk.mails, order.customers, user.orders`)
+		`unknown subscriber "user.order"; the subscribers are clerk.books, clerk.mails, order.customers, order.stored_replies, user.orders`)
 }
 
 // TestEventPages checks that the list of events can be read page by page, through the admin API and the command.

@@ -252,6 +252,55 @@ func TestForgetInTheFunctionOfDo(t *testing.T) {
 	})
 }
 
+func TestHandlerForAllTenantsForgetsInTheTenantThatItNames(t *testing.T) {
+	t.Parallel()
+	onBothEngines(t, func(t *testing.T, mode modulestest.Mode) {
+		forget := func(ctx context.Context, v visit, replies *idempotency.Store) error {
+			ctx, err := tenant.With(ctx, v.Tenant)
+			if err != nil {
+				return err
+			}
+			return replies.Forget(ctx, "patient/"+v.Number)
+		}
+		r := new(rooms)
+		w := &ward{table: "stored_replies"}
+		n := modulestest.Start(t, mode, []modules.Module{r.module(),
+			w.module("ward").With(modules.Tenant(tenant), modules.SharedCommits(), modules.On(houseClosed, forget))})
+		ada := newAdmission("k", "Ada", "patient/17")
+		eve := newAdmission("k", "Eve", "patient/17")
+		w.requireReply(asUserOf(t, "nurse", "a"), t, ada)
+		w.requireReply(asUserOf(t, "nurse", "b"), t, eve)
+		r.publish(t.Context(), t, houseClosed.Fact(visit{Tenant: "a", Number: "17"}))
+		require.Empty(t, parkedReasons(t, n))
+		w.requireErased(asUserOf(t, "nurse", "a"), t, ada)
+		w.requireReply(asUserOf(t, "nurse", "b"), t, eve)
+	})
+}
+
+func TestErasureWhileTenantsAreDeclaredAndRemoved(t *testing.T) {
+	t.Parallel()
+	onBothEngines(t, func(t *testing.T, mode modulestest.Mode) {
+		dir := modulestest.Dir(t.TempDir())
+		w := &ward{table: "stored_replies"}
+		ctx := asUserOf(t, "nurse", "a")
+		before := newAdmission("k", "Ada", "patient/17")
+		during := newAdmission("l", "Eve", "patient/18")
+		n := modulestest.Start(t, mode, []modules.Module{w.module("ward")}, dir)
+		w.requireReply(ctx, t, before)
+		n.Stop()
+
+		n = modulestest.Start(t, mode, []modules.Module{w.module("ward").With(modules.Tenant(tenant))}, dir)
+		require.NoError(t, w.replies.Forget(ctx, "patient/17"))
+		w.requireErased(ctx, t, before)
+		w.requireReply(ctx, t, during)
+		n.Stop()
+
+		modulestest.Start(t, mode, []modules.Module{w.module("ward")}, dir)
+		require.NoError(t, w.replies.Forget(ctx, "patient/18"))
+		w.requireErased(ctx, t, during)
+	})
+}
+
 func TestAboutRefusesAnotherContext(t *testing.T) {
 	t.Parallel()
 	w, _ := startWard(t, modulestest.InProcess, "stored_replies")
