@@ -33,6 +33,9 @@ func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 	if r == nil {
 		return none, fmt.Errorf("use a tally: %w", write.ErrNoTransaction)
 	}
+	if err := r.Work.Check(ctx); err != nil {
+		return none, err
+	}
 	contextValues := callctx.EncodedValuesOf(ctx)
 	key := contextValues
 	if name := r.Gate.Tenant; name != "" {

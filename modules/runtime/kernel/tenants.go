@@ -8,9 +8,15 @@ import (
 
 	"github.com/go-kit/kit/endpoint"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/erasure/tenantwork"
 	"holon/modules/runtime/messaging/inlets"
+	"holon/modules/runtime/messaging/watching"
+	"holon/modules/runtime/work/eventlog"
+	"holon/modules/runtime/work/replies"
 	"holon/transport/contract"
+	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/http/httpapi"
 	"holon/transport/runtime/tenancy"
 )
@@ -95,6 +101,15 @@ func validateTenants(all []Module) error {
 		}
 	}
 	return nil
+}
+
+func newTenantWork(db *moduledb.DB, log *eventlog.Log, o *delivery.Outbox, releases *release.Store, hub *watching.Hub, p Placement,
+	slot *replyStoreSlot,
+) *tenantwork.Work {
+	return tenantwork.New(tenantwork.Params{
+		DB: db, Log: log, Outbox: o, Releases: releases, Hub: hub, Value: ProgramTenants(p.All).Value,
+		Replies: func() *replies.Store { return slot.store },
+	})
 }
 
 // markCalls returns the middleware that marks the contexts of a module's methods; see [tenancy.Name.Mark].

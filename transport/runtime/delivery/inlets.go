@@ -34,6 +34,8 @@ type Arrival struct {
 	// New to true if the message is not a duplicate.
 	Subscribers []string
 	New         bool
+	// IsDropped is set by the event log if the message's tenant is closed.
+	IsDropped bool
 }
 
 func (a *Arrival) storedKey() string { return a.Tenant.Key(tenancy.AsListed(a.Event.Key)) }

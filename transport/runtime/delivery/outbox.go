@@ -23,6 +23,7 @@ import (
 	"holon/transport/runtime/encoding/payload"
 	"holon/transport/runtime/encoding/plain"
 	"holon/transport/runtime/tenancy"
+	"holon/transport/runtime/tenancy/closedtenants"
 	"holon/transport/runtime/tracedetail"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
@@ -337,6 +338,9 @@ func (o *Outbox) dropFormerTimer(ctx context.Context, topic, key string) (bool, 
 
 // publishTimer publishes the event of a due timer.
 func (o *Outbox) publishTimer(ctx context.Context, timer model.Timer) error {
+	if o.ports.Closed.OwnsKey(timer.Key) {
+		return nil
+	}
 	t := o.topics[timer.Topic]
 	key := tenancy.Repair(timer.Key)
 	e := &model.Event{Topic: timer.Topic, Key: key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Data: timer.Data}
@@ -357,6 +361,8 @@ func (o *Outbox) validateAndEncode(ctx context.Context, f contract.Fact) ([]byte
 		return nil, fmt.Errorf("publish %s: not inside a transaction: use the context that the write function was given", f.Topic)
 	case o.topics[f.Topic] == nil:
 		return nil, fmt.Errorf("publish %q: module %s has no such topic", f.Topic, o.module)
+	case o.ports.Closed.Owns("", callctx.EncodedValuesOf(ctx)): // also for an exempt context, because the event would be dropped
+		return nil, closedtenants.ErrErased
 	}
 	if needsCapacityCheck(ctx) {
 		if err := o.checkCapacityAndCountRefusal(o.tenant.Of(ctx)); err != nil {
@@ -536,6 +542,12 @@ func (o *Outbox) Drop(ctx context.Context, f model.Filter) (int, error) {
 	ids, err := o.ports.Admin.Drop(ctx, f)
 	o.relay.OnDrop(ids)
 	return len(ids), o.recountAfterCommand(ctx, "drop", err)
+}
+
+// OnTenantDeleted updates the relay's queues and the backlog after the deliveries of a closed tenant were deleted from the log.
+func (o *Outbox) OnTenantDeleted(ctx context.Context) error {
+	o.relay.DropClosedTenants()
+	return o.backlog.recount(ctx)
 }
 
 // Replay creates a new delivery to one subscriber for each matching event in the log, and returns their number.

@@ -10,6 +10,7 @@ import (
 	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/deploy/migrate"
 	"holon/transport/runtime/tenancy"
+	"holon/transport/runtime/tenancy/closedtenants"
 )
 
 // Config holds the settings that both engines need. moduledb.Params describes them.
@@ -42,6 +43,7 @@ func NewParts(c Config) *Parts {
 	p.Gate = write.Gate{
 		Module: c.Module, OnPostgres: onPostgres, Metrics: write.NewMetrics(), Progress: &p.Progress,
 		Isolation: sql.LevelSerializable, TransactsTwice: c.Twice || c.Testing, SharesCommits: c.SharedCommits, Tenant: c.Tenant,
+		Closed: closedtenants.New(c.Tenant),
 	}
 	p.Gate.InFlight.Close()
 	p.Store = store.Tracker{Module: c.Module, Release: c.Release, Log: c.Log, Dir: c.Dir, NewStore: c.NewStore, Database: c.Database}

@@ -7,6 +7,7 @@ import (
 
 	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/tenancy"
+	"holon/transport/runtime/tenancy/closedtenants"
 )
 
 // Cache keeps query results in memory by key, until a write changes that key. Use it for data that most requests read, because a query
@@ -19,6 +20,7 @@ type Cache[V any] struct {
 	endedTransactions *atomic.Uint64
 	maxKeys           int
 	tenant            tenancy.Name
+	closed            *closedtenants.Set
 
 	mu      sync.RWMutex
 	entries map[string]*cacheEntry[V]
@@ -37,7 +39,7 @@ type cacheEntry[V any] struct {
 
 // NewCache returns a cache for db that holds about maxKeys keys.
 func NewCache[V any](db *DB, maxKeys int) *Cache[V] {
-	c := &Cache[V]{maxKeys: maxKeys, tenant: db.Tenant(), entries: make(map[string]*cacheEntry[V])}
+	c := &Cache[V]{maxKeys: maxKeys, tenant: db.Tenant(), closed: db.ClosedTenants(), entries: make(map[string]*cacheEntry[V])}
 	if db.sqlite != nil {
 		c.endedTransactions = db.sqlite.EndedTransactionCounter()
 	}
@@ -49,6 +51,9 @@ func NewCache[V any](db *DB, maxKeys int) *Cache[V] {
 func (c *Cache[V]) Get(ctx context.Context, key string, load func(ctx context.Context, key string) (V, error)) (V, error) {
 	if c.endedTransactions == nil || callctx.InTransaction(ctx) {
 		return load(ctx, key)
+	}
+	if err := c.closed.Check(ctx); err != nil {
+		return *new(V), err
 	}
 	owner := c.tenant.Of(ctx)
 	c.mu.RLock()

@@ -23,6 +23,7 @@ import (
 	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/deploy/migrate"
 	"holon/transport/runtime/tenancy"
+	"holon/transport/runtime/tenancy/closedtenants"
 )
 
 // Params are the parameters of [New].
@@ -168,6 +169,9 @@ func newDB(p Params) *DB {
 // runRead runs the function of a read. It names the engines, because a closure that is passed through an interface method would escape to
 // the heap, and cost an allocation for every read.
 func (d *DB) runRead(ctx context.Context, work func(context.Context) error) error {
+	if err := d.gate.Closed.Check(ctx); err != nil {
+		return err
+	}
 	if d.postgres != nil {
 		return d.postgres.TranslateError(d.postgres.Read(ctx, work))
 	}
@@ -176,6 +180,9 @@ func (d *DB) runRead(ctx context.Context, work func(context.Context) error) erro
 
 // Tenant returns Params.Tenant.
 func (d *DB) Tenant() tenancy.Name { return d.gate.Tenant }
+
+// ClosedTenants returns the tenants whose statements the database refuses, and whose work the module's components drop.
+func (d *DB) ClosedTenants() *closedtenants.Set { return d.gate.Closed }
 
 // LimitCache sets the total size in bytes of the page caches of all SQLite connections. Go's runtime does not count that memory.
 // LimitCache must be called before Open.

@@ -107,6 +107,9 @@ func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
 	if !q.bound {
 		return none, q.unboundError()
 	}
+	if err := r.Work.Check(ctx); err != nil {
+		return none, err
+	}
 	return q.writers[r.Slot], nil
 }
 

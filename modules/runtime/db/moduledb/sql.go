@@ -8,6 +8,7 @@ import (
 
 	"holon/modules/runtime/db/sqldriver"
 	"holon/modules/runtime/db/write"
+	"holon/transport/runtime/tenancy/closedtenants"
 )
 
 // SQL returns the database as a *sql.DB, which is closed with it. Package storage describes how that handle behaves.
@@ -53,6 +54,8 @@ func (s sqlDriverAdapter) WasOpened() bool { return s.db.sql.opened.Load() }
 func (s sqlDriverAdapter) NotOpenError() error { return s.db.gate.NotOpenError() }
 
 func (s sqlDriverAdapter) DefaultLevel() sql.IsolationLevel { return s.db.gate.Isolation }
+
+func (s sqlDriverAdapter) ClosedTenants() *closedtenants.Set { return s.db.gate.Closed }
 
 func (s sqlDriverAdapter) TranslateError(err error) error { return s.db.engine.TranslateError(err) }
 

@@ -56,6 +56,7 @@ type Table struct {
 	Name    string
 	Engines Engines
 	Copy    CopyRule
+	Erase   *Erasure
 
 	// Holds says what the rows are, in the plural. Only a table with the rule MustBeEmpty needs it.
 	Holds string

@@ -16,6 +16,7 @@ import (
 	"holon/modules/runtime/db/sqlscan"
 	"holon/modules/runtime/db/writeflag"
 	"holon/transport/runtime/calls/callctx"
+	"holon/transport/runtime/tenancy/closedtenants"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
 )
@@ -36,6 +37,8 @@ type Store interface {
 	RetryConflicts(ctx context.Context, work func() error) error
 	// DefaultLevel returns the isolation level of the transactions that request none.
 	DefaultLevel() sql.IsolationLevel
+	// ClosedTenants returns the tenants whose statements are refused.
+	ClosedTenants() *closedtenants.Set
 	// TranslateError converts a database error to the error that callers should see.
 	TranslateError(error) error
 	// WasOpened reports whether the database has ever been open. NotOpenError returns the error for a call that is made while the
@@ -321,6 +324,11 @@ func (h *Handle) write(callerCtx context.Context, o WriteOptions, fn func(contex
 
 // withReadOnlyTx runs fn in a transaction on one of the read-only connections.
 func (h *Handle) withReadOnlyTx(ctx context.Context, level sql.IsolationLevel, fn func(*StoreTx) error) error {
+	work, err := h.store.ClosedTenants().BeginTransaction(ctx)
+	if err != nil {
+		return err
+	}
+	defer work.End()
 	return h.withWaitTimeout(ctx, func(ctx context.Context, started func() bool) error {
 		return h.store.ReadOnce(ctx, func(pool Pool) error {
 			conn, err := pool.borrow(ctx)
@@ -329,7 +337,7 @@ func (h *Handle) withReadOnlyTx(ctx context.Context, level sql.IsolationLevel, f
 				return err
 			}
 			defer conn.giveBack()
-			tx := &StoreTx{Conn: conn, OnSavepoint: func() func() { return func() {} }, Interruptible: true}
+			tx := &StoreTx{Conn: conn, OnSavepoint: func() func() { return func() {} }, Work: work, Interruptible: true}
 			return conn.withTx(context.WithoutCancel(ctx), level, func() error { return fn(tx) })
 		})
 	})

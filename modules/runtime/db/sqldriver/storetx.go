@@ -13,6 +13,7 @@ import (
 
 	"holon/modules/runtime/db/pg/pgdriver"
 	"holon/transport/runtime/calls/callctx"
+	"holon/transport/runtime/tenancy/closedtenants"
 )
 
 // ErrTxEnded is returned for a statement whose context has outlived its transaction.
@@ -38,6 +39,8 @@ type StoreTx struct {
 	// OnSavepoint is called for each new savepoint. It returns a function undo, which is called after a rollback to that savepoint.
 	// undo must cancel the actions that were queued since the savepoint, such as events to publish at the commit.
 	OnSavepoint func() (undo func())
+	// Work refuses the statements of closed tenants.
+	Work *closedtenants.Work
 	// Interruptible lets a context cancel a running statement. It is false on SQLite if earlier writes share the transaction, because a
 	// cancellation would roll back all of them. It is always true for an event handler.
 	Interruptible bool
@@ -120,6 +123,9 @@ func (s *StoreTx) execute(ctx context.Context, c *statementCall) error {
 
 // run passes a statement to the database. The caller holds mu.
 func (s *StoreTx) run(ctx context.Context, c *statementCall) error {
+	if err := s.Work.Check(ctx); err != nil {
+		return err
+	}
 	// A higher level than requested gives right results, unless the caller waits for a lock in order to read what its holder has written.
 	if c.takesLock && slices.ContainsFunc(s.savepoints, func(p *savepoint) bool { return p.wantsLowerLevel }) {
 		return fmt.Errorf("this lock would not give a fresh view at %s: %w", s.Level, errOuterLevel)

@@ -11,6 +11,7 @@ import (
 	"holon/modules/runtime/db/writeflag"
 	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/tenancy"
+	"holon/transport/runtime/tenancy/closedtenants"
 	"holon/transport/runtime/tracedetail"
 	"holon/transport/runtime/wake"
 )
@@ -26,6 +27,8 @@ type Gate struct {
 	TransactsTwice, SharesCommits bool
 	// Tenant is moduledb.Params.Tenant.
 	Tenant tenancy.Name
+	// Closed holds the tenants whose reads and writes are refused.
+	Closed *closedtenants.Set
 
 	Metrics  *Metrics
 	Progress *store.Progress
@@ -53,6 +56,10 @@ func (g *Gate) Submit(ctx context.Context, r *Request, engine Runner) (err error
 		return g.NotOpenError()
 	}
 	defer g.InFlight.End()
+	if r.Work, err = g.Closed.BeginTransaction(ctx); err != nil {
+		return err
+	}
+	defer r.Work.End()
 	g.Metrics.markModuleUsed(ctx)
 	isTestedTwice := r.Origin == sqldriver.FromTransact || writeflag.RunsTwiceInTests.IsSet(ctx)
 	r.Gate = g
@@ -83,6 +90,7 @@ func (g *Gate) Join(ctx context.Context) (*sqldriver.StoreTx, error) {
 		r.sqlTx = &sqldriver.StoreTx{
 			Conn:           r.Session.SQLConn(),
 			OnSavepoint:    r.onSavepoint,
+			Work:           r.Work,
 			Level:          r.Isolation(r.Ctx),
 			Interruptible:  g.OnPostgres || r.RunFirst || r.IsFirst,
 			InterruptsLate: r.RunFirst && !r.IsFirst,

@@ -19,6 +19,7 @@ import (
 	"holon/modules/runtime/db/sqldriver"
 	"holon/modules/runtime/db/writeflag"
 	"holon/transport/runtime/calls/callctx"
+	"holon/transport/runtime/tenancy/closedtenants"
 	"holon/transport/status"
 )
 
@@ -40,6 +41,8 @@ type Request struct {
 	Ctx   context.Context // the context that Run gets: it refers to the transaction and is never cancelled
 	Run   func(context.Context) error
 	state atomic.Int32
+	// Work checks the tenants of the write's statements. Gate.Submit sets it.
+	Work *closedtenants.Work
 	// WriteOptions are zero for a write of bound queries. IsInternal is set if those queries are holon's bookkeeping.
 	sqldriver.WriteOptions
 	IsInternal bool

@@ -8,6 +8,6 @@ const recordTable = "holon_release"
 // Tables declares the table of the record. A migration of the event log creates it, because every module's database has that component.
 func Tables() owntables.Component {
 	return owntables.Component{Tables: []owntables.Table{
-		{Name: recordTable, Engines: owntables.Both, Copy: owntables.CopyRows},
+		{Name: recordTable, Engines: owntables.Both, Copy: owntables.CopyRows, Erase: owntables.HoldsNoTenant},
 	}}
 }

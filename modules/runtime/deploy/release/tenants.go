@@ -112,3 +112,9 @@ func (c workCounter) reportEventsWithoutTenant(ctx context.Context) error {
 	}
 	return nil
 }
+
+// FirstTenant returns the ID of the tenant that owns the module's work from before it had tenants, or "", and when that time has ended.
+func (s *Store) FirstTenant() (id string, until time.Time) {
+	calls := s.record.Load().Calls
+	return calls.FirstTenant, time.Unix(calls.TenantsSince, 0)
+}

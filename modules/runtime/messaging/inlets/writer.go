@@ -169,6 +169,8 @@ func (w *messageWriter) writeTx(ctx context.Context, arrivals []*delivery.Arriva
 func (w *messageWriter) countResults(arrivals []*delivery.Arrival) {
 	for _, a := range arrivals {
 		switch {
+		case a.IsDropped:
+			w.ignored.Add(1)
 		case !a.New:
 			w.repeated.Add(1)
 		case a.Reason == "":

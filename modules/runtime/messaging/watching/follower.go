@@ -32,6 +32,9 @@ type SharedLog interface {
 // logFollower polls a module's shared log, and passes the watched events that other nodes have committed to the module's fanouts. It keeps
 // its position while the module restarts.
 type logFollower struct {
+	// isSending is true between Hub.StartSending and Hub.StopSending, on either engine.
+	isSending atomic.Bool
+
 	hub    *Hub
 	module string
 	topics []string

@@ -17,6 +17,7 @@ import (
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/tenancy"
+	"holon/transport/runtime/tenancy/closedtenants"
 )
 
 // Declaration lists the topics that a module watches. Watching means that every instance of the module receives each event, at most
@@ -98,6 +99,9 @@ type Hub struct {
 	fanouts   map[string][]*eventFanout
 	followers map[string]*logFollower
 
+	// closed has the tenants that a module of this node has closed.
+	closed *closedtenants.Set
+
 	handledEvents, droppedEvents *prometheus.CounterVec
 	// enqueued and finished count the events of all queues. An event is finished when it has been handled, sent or dropped.
 	enqueued, finished atomic.Uint64
@@ -120,6 +124,7 @@ type watchingModule struct {
 func NewHub(p Params) (*Hub, error) {
 	h := &Hub{
 		Params: p, watchers: make(map[string]*watchingModule), fanouts: make(map[string][]*eventFanout), followers: make(map[string]*logFollower),
+		closed: closedtenants.New(""),
 		handledEvents: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_watch_events_total", Help: "Events that the watchers on this node have handled, by watcher.",
 		}, []string{"watcher"}),
@@ -217,6 +222,20 @@ func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*model.Eve
 	return hooks
 }
 
+// CloseTenant makes the watchers on this node drop the events of a tenant. If module is running, its watchers on all nodes also learn that
+// the tenant's events are lost, which ends the tenant's feeds.
+func (h *Hub) CloseTenant(module string, t tenancy.Tenant) {
+	h.closed.Close(t.ID)
+	if f := h.followers[module]; t == everyone || f == nil || !f.isSending.Load() {
+		return
+	}
+	for _, r := range h.fanouts[module] {
+		if r.watcher.Tenant != "" {
+			r.reportLossOf(t, nil)
+		}
+	}
+}
+
 // StartSending starts broadcasting a module's events to the interested instances on other nodes. log is nil on SQLite. Otherwise the events
 // that other replicas commit from now on are broadcast too, also on this node.
 func (h *Hub) StartSending(ctx context.Context, module string, log SharedLog) {
@@ -225,6 +244,7 @@ func (h *Hub) StartSending(ctx context.Context, module string, log SharedLog) {
 	}
 	if f := h.followers[module]; f != nil {
 		f.start(ctx, log)
+		f.isSending.Store(true)
 	}
 }
 
@@ -234,6 +254,7 @@ func (h *Hub) StopSending(ctx context.Context, module string) {
 	if f == nil {
 		return
 	}
+	f.isSending.Store(false)
 	ctx, cancel := context.WithTimeout(ctx, h.StopSendingTimeout(module))
 	defer cancel()
 	isUpToDate := f.stop(ctx)

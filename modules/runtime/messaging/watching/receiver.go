@@ -198,8 +198,21 @@ func (r *Receiver) callWatcher(ctx context.Context, w delivery.Watcher, e *model
 		}
 	}()
 	named, err := r.watcher.withNamedTenant(ctx, e)
-	if err != nil {
+	if err != nil || r.isOfClosedTenant(named) {
 		return err
 	}
 	return w.Call(ctx, named)
+}
+
+// isOfClosedTenant reports whether the watchers would get a closed tenant with an event, which may be nil. A shared module's event is for a
+// tenant only if modules.TenantOf names one.
+func (r *Receiver) isOfClosedTenant(e *model.Event) bool {
+	w := r.watcher
+	if e == nil || w.hub.closed.IsEmpty() {
+		return false
+	}
+	if w.TenantReaders[e.Topic] != nil {
+		return w.hub.closed.Has(w.ownerIn(model.EnvelopeOf(e).Values).ID)
+	}
+	return w.hub.closed.OwnsKey(e.Key)
 }

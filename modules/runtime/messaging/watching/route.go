@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/tenancy"
 )
 
 // missedRetention is how long this node remembers that an instance has missed events, after the instance has disappeared. If the
@@ -55,7 +56,12 @@ func (r *eventFanout) publish(e event, skippedNodes map[string]bool) {
 
 // reportLoss notifies the instances that publish would reach that they have missed unknown events.
 func (r *eventFanout) reportLoss(skippedNodes map[string]bool) {
-	report := func(q *eventQueue) { q.reportLoss(loss{everyone: {}}) }
+	r.reportLossOf(everyone, skippedNodes)
+}
+
+// reportLossOf is like reportLoss, for the events of one tenant.
+func (r *eventFanout) reportLossOf(t tenancy.Tenant, skippedNodes map[string]bool) {
+	report := func(q *eventQueue) { q.reportLoss(loss{t: {}}) }
 	if q := r.watcher.localQueue.Load(); q != nil {
 		report(q)
 	}

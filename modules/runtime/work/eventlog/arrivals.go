@@ -86,6 +86,7 @@ func (s *Arrivals) Receive(ctx context.Context, batch []*delivery.Arrival, commi
 		addReceipts = s.addReceiptsPostgres
 	}
 	return s.queries.Write(ctx, func(ctx context.Context, q preparedStatements) error {
+		batch := s.withoutClosedTenants(batch)
 		if err := addReceipts(ctx, q, batch); err != nil {
 			return fmt.Errorf("write the receipts of an inlet: %w", err)
 		}
@@ -97,6 +98,18 @@ func (s *Arrivals) Receive(ctx context.Context, batch []*delivery.Arrival, commi
 			return appendBatchAtCommit(ctx, s.db, s.ids, newArrivals, committed)
 		}
 		return s.appendEventsSQLite(ctx, newArrivals, committed)
+	})
+}
+
+// withoutClosedTenants returns the messages to store, and marks the others as dropped.
+func (s *Arrivals) withoutClosedTenants(batch []*delivery.Arrival) []*delivery.Arrival {
+	if s.db.closed.IsEmpty() {
+		return batch
+	}
+	return slices.DeleteFunc(slices.Clone(batch), func(a *delivery.Arrival) bool {
+		a.New = false
+		a.IsDropped = s.db.closed.OwnsKey(a.Event.Key)
+		return a.IsDropped
 	})
 }
 

@@ -28,8 +28,9 @@ const (
 // when the database is closed and opened again. The zero value has no position yet.
 //
 // Event ids begin with a time, and are not in the order of commits. So a Cursor remembers all events from a floor on, in buckets of ids.
-// A poll counts the events of each bucket, and reads only the buckets whose count has changed. The floor follows the server's clock at
-// the distance insertMargin, but waits for the transactions that have inserted an event. Other transactions do not affect it.
+// A poll reads only the buckets whose checksum has changed. A count would miss an event that arrives while another is erased. The floor
+// follows the server's clock at the distance insertMargin, but waits for the transactions that have inserted an event. Other
+// transactions do not affect it.
 type Cursor struct {
 	epoch string
 	// floor is the prefix of the first bucket. nextFloor replaces it after the next poll, which is the first that is sure to see the commits
@@ -40,18 +41,18 @@ type Cursor struct {
 	horizon committedIDTracker
 }
 
-// bucket describes the events whose ids have a common prefix. count includes all topics, and returned only the requested ones.
+// bucket describes the events whose ids have a common prefix. checksum includes all topics, and returned only the requested ones.
 type bucket struct {
-	count    int
+	checksum int64
 	returned map[string]bool
 }
 
 // recentEvents is the result of selectRecentEvents. Now is the server's time in microseconds.
 type recentEvents struct {
-	Epoch   string
-	Now     int64
-	Counts  map[string]int
-	Writers []string
+	Epoch     string
+	Now       int64
+	Checksums map[string]int64
+	Writers   []string
 }
 
 // eventsFromSQL is a subquery for the events from the id $1 on. It guides the planner in the same way as selectPoll.
@@ -61,8 +62,9 @@ var (
 	bucketSQL = fmt.Sprintf(`left(id, %d)`, bucketPrefixLength)
 	// selectRecentEvents lists the writers only if $2 is true, because pg_locks has the locks of the whole server.
 	selectRecentEvents = logSQL.addForPostgres(`SELECT json_build_object('Epoch', ` + currentEpoch + `, 'Now', (extract(epoch FROM now()) * 1e6)::bigint,
-		'Counts', (SELECT json_object_agg(prefix, n) FROM (
-			SELECT prefix, count(*) AS n FROM (SELECT ` + bucketSQL + ` AS prefix ` + eventsFromSQL + `) AS recent GROUP BY prefix) AS buckets),
+		'Checksums', (SELECT json_object_agg(prefix, n) FROM (
+			SELECT prefix, sum(hashtext(id) + 4294967296) AS n
+			FROM (SELECT id, ` + bucketSQL + ` AS prefix ` + eventsFromSQL + `) AS recent GROUP BY prefix) AS buckets),
 		'Writers', ARRAY(` + lockHoldersSQL("{events}", "$2::boolean") + `))::text`)
 	selectIDsOfBuckets = logSQL.addForPostgres(`SELECT id, ` + epochToConfirm + ` FROM (SELECT id, topic ` + eventsFromSQL + `) AS recent
 		WHERE ` + bucketSQL + ` = ANY ($2::text[]) AND topic = ANY ($3::text[])`)
@@ -82,7 +84,7 @@ func (l *Log) NewEventIDs(ctx context.Context, c *Cursor, topics []string) (ids 
 	if recent.Epoch != c.epoch || floorAt(recent.Now, insertMargin/2) < c.floor {
 		return nil, false, l.moveToEnd(ctx, c, topics, recent)
 	}
-	ids, err = l.readChangedBuckets(ctx, c, topics, recent.Counts)
+	ids, err = l.readChangedBuckets(ctx, c, topics, recent.Checksums)
 	if err != nil {
 		return nil, false, err
 	}
@@ -101,14 +103,14 @@ func (l *Log) moveToEnd(ctx context.Context, c *Cursor, topics []string, server 
 	if err != nil {
 		return err
 	}
-	if _, err := l.readChangedBuckets(ctx, c, topics, recent.Counts); err != nil {
+	if _, err := l.readChangedBuckets(ctx, c, topics, recent.Checksums); err != nil {
 		return err
 	}
 	c.epoch = server.Epoch
 	return nil
 }
 
-// readRecentEvents counts the events from a floor on, or none if that is empty. It also measures how far this node's clock is behind.
+// readRecentEvents sums up the events from a floor on, or none if that is empty. It also measures how far this node's clock is behind.
 func (l *Log) readRecentEvents(ctx context.Context, floor string, withWriters bool) (recent recentEvents, err error) {
 	if floor == "" {
 		floor = "g" // sorts after all ids
@@ -136,12 +138,12 @@ func kindOfLastTick() string {
 }
 
 // readChangedBuckets returns the ids that c has not returned yet. It changes c only if it succeeds.
-func (l *Log) readChangedBuckets(ctx context.Context, c *Cursor, topics []string, counts map[string]int) ([]string, error) {
-	maps.DeleteFunc(counts, func(prefix string, n int) bool { return c.buckets[prefix] != nil && c.buckets[prefix].count == n })
-	if len(counts) == 0 {
+func (l *Log) readChangedBuckets(ctx context.Context, c *Cursor, topics []string, checksums map[string]int64) ([]string, error) {
+	maps.DeleteFunc(checksums, func(prefix string, n int64) bool { return c.buckets[prefix] != nil && c.buckets[prefix].checksum == n })
+	if len(checksums) == 0 {
 		return nil, nil
 	}
-	changed := slices.Sorted(maps.Keys(counts))
+	changed := slices.Sorted(maps.Keys(checksums))
 	var toConfirm string
 	scan := func(r rowScanner, id *string) error { return r.Scan(id, &toConfirm) }
 	ids, err := queryRowsReadOnly(ctx, l.db, selectIDsOfBuckets, scan, changed[0], changed, topics)
@@ -151,16 +153,16 @@ func (l *Log) readChangedBuckets(ctx context.Context, c *Cursor, topics []string
 	if err != nil {
 		return nil, fmt.Errorf("read the ids of new events: %w", err)
 	}
-	return c.record(counts, ids), nil
+	return c.record(checksums, ids), nil
 }
 
-// record saves the counts and ids of some buckets, and returns the new ids in order.
-func (c *Cursor) record(counts map[string]int, ids []string) (newIDs []string) {
-	for prefix, n := range counts {
+// record saves the checksums and ids of some buckets, and returns the new ids in order.
+func (c *Cursor) record(checksums map[string]int64, ids []string) (newIDs []string) {
+	for prefix, n := range checksums {
 		if c.buckets[prefix] == nil {
 			c.buckets[prefix] = &bucket{returned: make(map[string]bool)}
 		}
-		c.buckets[prefix].count = n
+		c.buckets[prefix].checksum = n
 	}
 	for _, id := range ids {
 		b := c.buckets[id[:min(len(id), bucketPrefixLength)]]

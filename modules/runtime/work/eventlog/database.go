@@ -11,6 +11,7 @@ import (
 	"holon/modules/runtime/db/pg/onlineindex"
 	"holon/modules/runtime/db/pg/periodic"
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/tenancy/closedtenants"
 )
 
 // database is the module's database, with the prepared statements of the event log. All parts of a [Log] share one instance.
@@ -31,6 +32,8 @@ type database struct {
 	timerFloor timerFloor
 	// history has what the other releases of the program have left in the database.
 	history model.History
+	// closed has the tenants whose new events are dropped.
+	closed *closedtenants.Set
 	// now is the wall clock. Only tests replace it.
 	now func() time.Time
 }

@@ -9,6 +9,7 @@ import (
 	"holon/modules/runtime/db/write"
 	"holon/modules/runtime/db/writeflag"
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/tenancy"
 )
 
 // jobStore stores the claims of running jobs, and has the queries with which operators and tests steer jobs.
@@ -17,10 +18,13 @@ type jobStore struct{ db *database }
 // These subqueries turn $1, a JSON array of rows, into a table. sqliteNow is the time in the form of the column until.
 const (
 	claimRowsSQLite = `(SELECT value ->> 0 AS event, value ->> 1 AS subscriber, value ->> 2 AS replay, value ->> 3 AS timer,
-		value ->> 4 AS lease, value ->> 5 AS attempt, value ->> 6 AS failure FROM json_each($1)) AS r`
+		value ->> 4 AS lease, value ->> 5 AS attempt, value ->> 6 AS failure, value ->> 7 AS tenant FROM json_each($1)) AS r`
 	claimRowsPostgres = `(SELECT value ->> 0 AS event, value ->> 1 AS subscriber, value ->> 2 AS replay, value ->> 3 AS timer,
-		(value -> 4)::float8 AS lease, (value -> 5)::bigint AS attempt, value ->> 6 AS failure FROM jsonb_array_elements($1::jsonb)) AS r`
+		(value -> 4)::float8 AS lease, (value -> 5)::bigint AS attempt, value ->> 6 AS failure, value ->> 7 AS tenant
+		FROM jsonb_array_elements($1::jsonb)) AS r`
 	sqliteNow = `unixepoch('subsec')`
+	// isHeld selects the claims of the holder $2.
+	isHeld = `substr(holder, 1, length($2)) = $2`
 	// isClaimRow selects the row that belongs to r. The ORDER BY makes PostgreSQL use the index, even if the table was empty when analyzed.
 	isClaimRow = `event BETWEEN r.event AND r.event AND subscriber = r.subscriber AND replay = r.replay ORDER BY event LIMIT 1`
 	hasReceipt = `(SELECT true FROM {inbox} WHERE ` + isClaimRow + `) OR timer <> '' AND (SELECT true FROM {inbox}
@@ -28,10 +32,10 @@ const (
 )
 
 // upsertClaimsSQL returns the statement that takes or renews claims for the holder $2, where mayTake allows that. A claim that is taken
-// from a running job counts as a crash.
+// from a running job counts as a crash. The column holder ends with the job's tenant, as a stored key does, so that an erasure finds it.
 func upsertClaimsSQL(rows, until, mayTake string) string {
 	return `INSERT INTO {holon_claims} AS c (event, subscriber, replay, holder, until, attempt, failure)
-		SELECT event, subscriber, replay, $2, ` + until + `, attempt, failure FROM ` + rows + ` WHERE true ORDER BY event, subscriber
+		SELECT event, subscriber, replay, $2 || tenant, ` + until + `, attempt, failure FROM ` + rows + ` WHERE true ORDER BY event, subscriber
 		ON CONFLICT (event, subscriber, replay) DO UPDATE SET holder = excluded.holder, until = excluded.until,
 			attempt = CASE WHEN c.holder = excluded.holder THEN excluded.attempt ELSE 0 END,
 			crashes = c.crashes + CASE WHEN c.holder <> excluded.holder AND c.attempt > 0 THEN 1 ELSE 0 END,
@@ -44,15 +48,22 @@ var (
 	upsertClaims = logSQL.addPerEngine(upsertClaimsSQL(claimRowsSQLite, sqliteNow+` + lease`, `true`),
 		upsertClaimsSQL(claimRowsPostgres, `now() + lease * interval '1 second'`, `c.holder = excluded.holder OR c.until < now()`))
 	deleteClaims = logSQL.addPerEngine(
-		`DELETE FROM {holon_claims} WHERE (event, subscriber, replay) IN (SELECT event, subscriber, replay FROM `+claimRowsSQLite+`) AND holder = $2`,
+		`DELETE FROM {holon_claims} WHERE (event, subscriber, replay) IN (SELECT event, subscriber, replay FROM `+claimRowsSQLite+`) AND `+isHeld,
 		`DELETE FROM {holon_claims} WHERE ctid = ANY (ARRAY(SELECT (SELECT ctid FROM {holon_claims} WHERE `+isClaimRow+`) FROM `+claimRowsPostgres+`))
-			AND holder = $2`)
+			AND `+isHeld)
 	selectHandledClaims = logSQL.addPerEngine(`SELECT event, subscriber, replay FROM `+claimRowsSQLite+` WHERE `+hasReceipt,
 		`SELECT event, subscriber, replay FROM `+claimRowsPostgres+` WHERE `+hasReceipt)
 	// deleteExpiredClaims removes the claims whose deliveries have not come back, as after a drop.
 	deleteExpiredClaims = logSQL.addPerEngine(`DELETE FROM {holon_claims} WHERE until < `+sqliteNow+` - 86400`,
 		`DELETE FROM {holon_claims} WHERE until < now() - interval '1 day'`)
 )
+
+func tenantSuffix(c *model.Claim) string {
+	if c.Tenant == "" {
+		return ""
+	}
+	return tenancy.Separator + c.Tenant + tenancy.Separator
+}
 
 // WriteClaims takes, renews and deletes claims for a holder in one transaction, and sets their results.
 func (s *jobStore) WriteClaims(ctx context.Context, holder string, claims []*model.Claim) error {
@@ -63,7 +74,7 @@ func (s *jobStore) WriteClaims(ctx context.Context, holder string, claims []*mod
 			deleted = append(deleted, []any{c.Event, c.Subscriber, c.Replay})
 			continue
 		}
-		written = append(written, []any{c.Event, c.Subscriber, c.Replay, c.Timer, c.Lease.Seconds(), c.Attempt, c.Failure})
+		written = append(written, []any{c.Event, c.Subscriber, c.Replay, c.Timer, c.Lease.Seconds(), c.Attempt, c.Failure, tenantSuffix(c)})
 		byKey[[3]string{c.Event, c.Subscriber, c.Replay}] = c
 	}
 	scan := func(r rowScanner, c *model.Claim) error {

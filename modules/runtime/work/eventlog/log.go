@@ -39,6 +39,7 @@ type Log struct {
 func New(db *moduledb.DB) *Log {
 	attachMigrations(db, logTables.Migrations, "migrations")
 	d := &database{onPostgres: db.Shared(), qualify: ownschema.Qualifier(db), history: model.NoHistory{}, now: time.Now}
+	d.closed = db.ClosedTenants()
 	d.commitSQL.insertEvent = d.qualify(insertEventWithDeliveries)
 	d.commitSQL.insertArrivals = d.qualify(insertArrivalEvents)
 	d.commitSQL.deleteDelivered = d.qualify(deleteDeliveredPostgres)
@@ -85,7 +86,7 @@ func attachMigrations(db *moduledb.DB, name, dir string) {
 func (l *Log) Ports() *model.Ports {
 	return &model.Ports{
 		Shared: l.db.onPostgres, Log: l.events, Admin: l.admin, Poller: l.poller, CatchUp: l.catchUp, Reconcile: l.reconcile,
-		Inbox: l.inbox, Timers: l.timers, Jobs: &jobStore{l.db}, History: l.db.history, Staging: l.staging,
+		Inbox: l.inbox, Timers: l.timers, Jobs: &jobStore{l.db}, History: l.db.history, Staging: l.staging, Closed: l.db.closed,
 	}
 }
 
@@ -116,7 +117,7 @@ func (l *Log) prepareStatements(ctx context.Context, db sqlconn.DBTX) (preparedS
 // selectLastIDs reads the highest event id that was ever used, and the highest id of an existing delivery. Finished deliveries are
 // deleted, so their ids may be reused after a restart.
 var selectLastIDs = logSQL.addForSQLite(`SELECT
-max(coalesce((SELECT max(id) FROM {events}), ''), coalesce((SELECT last FROM {forgotten}), '')),
+max(coalesce((SELECT max(id) FROM {events}), ''), coalesce((SELECT last FROM {forgotten}), ''), ` + lastErasedEvent + `),
 coalesce((SELECT max(id) FROM {deliveries}), 0)`)
 
 // loadLastIDs reads the highest stored ids of events and deliveries, so that new ids continue after them.

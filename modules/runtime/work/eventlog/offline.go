@@ -98,14 +98,28 @@ const (
 		AND event NOT IN (SELECT id FROM {events})`
 )
 
-// LastEventID returns the id of the newest event that was ever published in a module's SQLite file, even if that event has expired. It returns
+// LastEventID returns the id of the newest event that was ever published in a module's SQLite file, even if that event is gone. It returns
 // "" if there was none.
 func LastEventID(ctx context.Context, db sqlconn.DBTX) (event string, err error) {
 	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return "", err
 	}
 	err = db.QueryRowContext(ctx, forFile(selectLastEventEver)).Scan(&event)
-	return event, wrapError(err, "read the last event")
+	if err != nil {
+		return "", fmt.Errorf("read the last event: %w", err)
+	}
+	erased, err := lastErasedEventID(ctx, db)
+	return max(event, erased), wrapError(err, "read the last erased event")
+}
+
+// lastErasedEventID returns the value of lastErasedEvent. The file of an early release lacks its table.
+func lastErasedEventID(ctx context.Context, db sqlconn.DBTX) (event string, err error) {
+	var hasTable bool
+	err = db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'caught_up')`).Scan(&hasTable)
+	if hasTable {
+		err = db.QueryRowContext(ctx, forFile(`SELECT `+lastErasedEvent)).Scan(&event)
+	}
+	return event, err
 }
 
 // HandledAfter counts the events of other modules that a subscriber has handled, and that are newer than the given event. db is the

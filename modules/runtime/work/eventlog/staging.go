@@ -3,6 +3,7 @@ package eventlog
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/owntables"
@@ -123,6 +124,10 @@ func (s *stagingStore) moveBatch(ctx context.Context, topics []string, limit int
 			a.Subscribers = subscribers(&a.Event)
 			return a
 		})
+		batch = slices.DeleteFunc(batch, func(a *delivery.Arrival) bool { return s.db.closed.OwnsKey(a.Event.Key) })
+		if len(batch) == 0 {
+			return nil
+		}
 		return appendBatchAtCommit(ctx, s.db, s.ids, batch, func(a *delivery.Arrival, d []model.Delivery) { committed(&a.Event, d) })
 	})
 	return staged, wrapError(err, "move staged events into the log")

@@ -21,6 +21,7 @@ import (
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/tenancy/closedtenants"
 	"holon/transport/status"
 )
 
@@ -61,11 +62,13 @@ type attempt struct {
 	once contract.Once
 }
 
-// callOrGiveUp calls the task, and waits for at most limit. If the task returns after that, its goroutine calls finishLate.
-func (a attempt) callOrGiveUp(ctx context.Context, limit time.Duration, finishLate func(outcome)) outcome {
+// callOrGiveUp calls the task, and waits for at most limit. If the task returns after that, its goroutine calls finishLate. work ends
+// with that goroutine.
+func (a attempt) callOrGiveUp(ctx context.Context, limit time.Duration, work *closedtenants.Work, finishLate func(outcome)) outcome {
 	finished := make(chan outcome)
 	givenUp := make(chan struct{})
 	go func() {
+		defer work.End()
 		o := outcome{err: bugError{errors.New("the step has called runtime.Goexit")}}
 		defer func() {
 			if value := recover(); value != nil {

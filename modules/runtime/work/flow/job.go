@@ -257,7 +257,7 @@ func (j *job) call(ctx context.Context, r *record, a attempt, timeout time.Durat
 	limited, cancel := context.WithTimeout(abortable, timeout)
 	defer cancel()
 	limit := a.timeout + max(a.timeout/2, j.store.gracePeriod())
-	o := a.callOrGiveUp(limited, limit, func(late outcome) { j.finishLate(ctx, r, a, late) })
+	o := a.callOrGiveUp(limited, limit, j.store.p.DB.ClosedTenants().Track(ctx, r.key), func(late outcome) { j.finishLate(ctx, r, a, late) })
 	if bug, ok := errors.AsType[bugError](context.Cause(abortable)); ok {
 		return outcome{err: bug}
 	}
@@ -265,7 +265,7 @@ func (j *job) call(ctx context.Context, r *record, a attempt, timeout time.Durat
 }
 
 func (j *job) logFailure(ctx context.Context, r *record, s *stepRecord, err error) {
-	if err == nil {
+	if err == nil || j.store.isClosed(r) {
 		return
 	}
 	level := slog.LevelWarn
@@ -290,7 +290,7 @@ func (j *job) finishLate(ctx context.Context, earlier *record, a attempt, o outc
 		r.unpark(now)
 		return true, nil
 	})
-	if err != nil {
+	if err != nil && !j.store.isClosed(earlier) {
 		j.store.p.Log.WarnContext(ctx, "cannot record a step that has returned late, so its run stays parked", earlier.logAttrs(j.flow.Name, "err", err)...)
 	}
 }

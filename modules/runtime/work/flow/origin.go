@@ -47,7 +47,7 @@ func newOrigin(db *moduledb.DB, handle *sql.DB, own func(string) string) *origin
 	isRowChanged := `row_id <> '' AND ` + rowID + ` NOT IN ('', row_id)`
 	isMarkerChanged := `(marker_id = '' OR marker_id <> ` + markerID + `)`
 	o := &origin{
-		db: db, sql: handle, serverSQL: server, recovery: recoveryDetector{sql: handle, own: own},
+		db: db, sql: handle, serverSQL: server, recovery: recoveryDetector{sql: handle, own: own, closed: db.ClosedTenants()},
 		restoredAtSQL: `coalesce((SELECT restored_at FROM {holon_flow_origin}
 			WHERE one = 1 AND store_id = $3 AND row_id = ` + rowID + ` AND marker_id = ` + markerID + `), -1)`,
 		lockSQL: own(`INSERT INTO {holon_flow_origin} (one, store_id, row_id, restored_at) VALUES (1, $1, '', 0)

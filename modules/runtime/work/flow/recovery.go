@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holon/modules/runtime/db/postgres"
+	"holon/transport/runtime/tenancy/closedtenants"
 )
 
 const (
@@ -41,10 +42,12 @@ const (
 type recoveryDetector struct {
 	sql      *sql.DB
 	own      func(string) string
+	closed   *closedtenants.Set
 	lastSave atomic.Pointer[savedRun]
 }
 
-// savedRun is a version of a run that this node has committed. Its row is not deleted before the time keptUntil.
+// savedRun is a version of a run that this node has committed. Its row is not deleted before the time keptUntil, unless its
+// tenant is erased.
 type savedRun struct {
 	key, flow     string
 	version       int64
@@ -68,7 +71,7 @@ func (d *recoveryDetector) showsTimeline(ctx context.Context) (bool, error) {
 // checkLastSave returns why the data counts as restored if it lacks this node's last save, and otherwise "".
 func (d *recoveryDetector) checkLastSave(ctx context.Context, now time.Time) (why string, err error) {
 	save := d.lastSave.Load()
-	if save == nil || now.After(save.keptUntil) {
+	if save == nil || now.After(save.keptUntil) || d.closed.OwnsKey(save.key) {
 		return "", nil
 	}
 	var isLost bool

@@ -127,6 +127,9 @@ func (s *Store) storedName(flow string) string { return strings.TrimPrefix(flow,
 // flowOf returns nil if the module no longer has a run's flow.
 func (s *Store) flowOf(r *record) *Definition { return s.flows[s.p.DB.Module()+"."+r.flow] }
 
+// isClosed reports whether the tenant of a run is closed.
+func (s *Store) isClosed(r *record) bool { return s.p.DB.ClosedTenants().OwnsKey(r.key) }
+
 func (s *Store) stampOf(f *Definition) stamp { return stamp{f.Version, s.p.Release()} }
 
 // gracePeriod is how long a job waits at least for code that should have returned.

@@ -13,6 +13,7 @@ import (
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
+	"holon/transport/runtime/tenancy/closedtenants"
 )
 
 const (
@@ -90,7 +91,8 @@ func (s *Scheduler) startTenantJobs(ctx context.Context, e *parsedSchedule, stat
 				continue
 			}
 			isSeen[tenant] = true
-			if err := s.outbox.Publish(tenant.With(ctx), event); err != nil {
+			err := s.outbox.Publish(tenant.With(ctx), event)
+			if err != nil && !errors.Is(err, closedtenants.ErrErased) {
 				return fmt.Errorf("start the job of the tenant %s: %w", tenant.ID, err)
 			}
 		}

@@ -139,7 +139,7 @@ func (h *subscriberHandler) registerWithSource(ctx context.Context) (err error) 
 	}
 	var responder *reconcile.Responder
 	if h.forget != nil {
-		if responder, err = reconcile.NewResponder(ctx, name, h.cfg.Ports, h.forget); err != nil {
+		if responder, err = reconcile.NewResponder(ctx, name, h.cfg.Ports, h.forgetOpenTenants); err != nil {
 			return err
 		}
 	}
@@ -233,9 +233,16 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 	}
 	e.RemovedFields = h.removedFields(e, m)
 	ctx, tenantErr := h.contextOf(ctx, e)
+	defer h.cfg.Ports.Closed.Track(ctx, e.Key).End()
+	if h.isClosed(ctx, e) {
+		return h.drop(ctx, e, replay)
+	}
 	ctx, span := h.startSpan(ctx, e)
 	ctx = callctx.WithCause(jobs.WithAttemptOf(ctx, m.Metadata), e.ID)
 	ran, err := h.dispatch(ctx, e, replay, m, tenantErr)
+	if h.isClosed(ctx, e) { // since the dispatch began
+		err = h.drop(ctx, e, replay)
+	}
 	if errors.Is(err, jobs.ErrRunning) {
 		span.SetAttributes(attribute.Bool("holon.running", true))
 		span.End()
@@ -314,6 +321,7 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 		return h.jobs.Await(ctx, jobs.Request{
 			Receipt: r, Event: e, Round: m.Metadata[model.AttrRound], NoWait: m.Metadata[model.AttrNoWait] != "",
 			HasPrepareFunc: handler.Prepare != nil, Work: &jobWork{owner: h, receipt: r, event: e, handler: handler},
+			Owner: h.cfg.Ports.Closed.OwnerOf(e.Key, callctx.EncodedValuesOf(ctx)),
 		})
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.Settings.Timeout)
@@ -357,6 +365,10 @@ func (h *subscriberHandler) runWithSuccessors(ctx context.Context, call *queuedH
 		e.RemovedFields = h.removedFields(e, m)
 		ctx, err := h.contextOf(ctx, e)
 		if err != nil {
+			break
+		}
+		defer h.cfg.Ports.Closed.Track(ctx, e.Key).End() // the events of a shared module's key may be for several tenants
+		if h.isClosed(ctx, e) {
 			break
 		}
 		ctx = callctx.WithCause(ctx, e.ID)

@@ -28,8 +28,18 @@ type jobWork struct {
 }
 
 // Run runs the event's prepare function and handler, through the middleware if there is any. It skips them if the event has been
-// handled already.
+// handled already. A job of a closed tenant does not start, and counts as done however it ends.
 func (w *jobWork) Run(ctx context.Context, alreadyHandled bool) (ran bool, err error) {
+	if !w.owner.isClosed(ctx, w.event) {
+		ran, err = w.run(ctx, alreadyHandled)
+	}
+	if w.owner.isClosed(ctx, w.event) {
+		return ran, nil
+	}
+	return ran, err
+}
+
+func (w *jobWork) run(ctx context.Context, alreadyHandled bool) (ran bool, err error) {
 	if !alreadyHandled && w.owner.middleware != nil {
 		return runWithMiddleware(ctx, w)
 	}

@@ -40,6 +40,7 @@ type job struct {
 // run is the job's goroutine.
 func (j *job) run(ctx context.Context) {
 	defer j.runner.cfg.Goroutines.End()
+	defer j.runner.cfg.Ports.Closed.Track(ctx, j.Event.Key).End()
 	ctx = context.WithValue(ctx, stopKey{}, j.runner.cfg.HasStopBegun)
 	ctx, j.cancel = context.WithCancelCause(ctx)
 	defer j.cancel(nil)
@@ -95,11 +96,11 @@ func (j *job) perform(ctx context.Context, s state, step action) (result input) 
 		}
 		result.ran, result.err = j.Work.Run(ctx, step.kind == confirmReceipt)
 	case releaseClaim:
-		result.claim, result.err = claims.write(&model.Claim{Receipt: j.Receipt})
+		result.claim, result.err = claims.write(j.release(""))
 	case storeFailure:
-		result.claim, result.err = claims.write(&model.Claim{Receipt: j.Receipt, Failure: step.failure.Encode()})
+		result.claim, result.err = claims.write(j.release(step.failure.Encode()))
 	case markFetched:
-		result.claim, result.err = claims.write(j.deletion(), &model.Claim{Receipt: j.Receipt, Failure: step.failure.Encode()})
+		result.claim, result.err = claims.write(j.deletion(), j.release(step.failure.Encode()))
 	case deleteClaim:
 		_, result.err = claims.write(j.deletion())
 	case deleteClaimLater:
@@ -127,7 +128,12 @@ func (j *job) finish(s state) {
 
 // lease returns the write that takes or renews the job's claim. attempt is 0 while the job is not running.
 func (j *job) lease(attempt int) *model.Claim {
-	return &model.Claim{Receipt: j.Receipt, Lease: j.runner.lease, Attempt: attempt}
+	return &model.Claim{Receipt: j.Receipt, Tenant: j.Owner, Lease: j.runner.lease, Attempt: attempt}
+}
+
+// release returns the write that ends the lease of the job's claim. failure is encoded, and may be empty.
+func (j *job) release(failure string) *model.Claim {
+	return &model.Claim{Receipt: j.Receipt, Tenant: j.Owner, Failure: failure}
 }
 
 func (j *job) deletion() *model.Claim { return &model.Claim{Receipt: j.Receipt, Delete: true} }

@@ -48,6 +48,8 @@ type Work interface {
 type Request struct {
 	Receipt model.Receipt
 	Event   *model.Event
+	// Owner is the ID of the tenant for whom the job runs, or "".
+	Owner string
 	// Round is the delivery's model.AttrRound, and NoWait its model.AttrNoWait.
 	Round  string
 	NoWait bool

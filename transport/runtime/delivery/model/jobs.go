@@ -26,6 +26,8 @@ type JobPort interface {
 // next holder that the process has died during the job.
 type Claim struct {
 	Receipt
+	// Tenant is the ID of the tenant whose erasure deletes the claim. It may be empty.
+	Tenant string
 	// Lease is how long the claim lasts from now on. Delete removes the claim instead.
 	Lease  time.Duration
 	Delete bool

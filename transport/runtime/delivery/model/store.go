@@ -5,6 +5,8 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"time"
+
+	"holon/transport/runtime/tenancy/closedtenants"
 )
 
 // Ports groups the database interfaces that a module's outbox and consumer use. Package eventlog implements each interface with a
@@ -23,6 +25,8 @@ type Ports struct {
 	History   History
 	// Staging is used only on PostgreSQL.
 	Staging StagingPort
+	// Closed has the tenants whose work is dropped. It may be nil.
+	Closed *closedtenants.Set
 }
 
 // LogPort stores a module's published events and their deliveries. The type eventStore of package eventlog implements it.

@@ -226,7 +226,7 @@ func lostIDRanges(after string, events, unknown []string) (gaps []model.Gap) {
 // the next event is published.
 type gapReader func(context.Context) ([]model.Gap, error)
 
-// undoEventsInIDRanges undoes the events that the subscriber has handled in the gaps of the log. It returns the number of their keys.
+// undoEventsInIDRanges undoes the events that the subscriber has handled in the gaps of the log. It returns the number of corrected keys.
 func (r *Reconciler) undoEventsInIDRanges(ctx context.Context, readGaps gapReader) (keys int, err error) {
 	for {
 		if _, found, err := r.findKeysInGaps(ctx, readGaps); err != nil || len(found) == 0 {
@@ -263,6 +263,10 @@ func (r *Reconciler) correctKeys(ctx context.Context, readGaps gapReader) (int, 
 	if err != nil || len(keys) == 0 {
 		return 0, err
 	}
+	if erased := slices.DeleteFunc(slices.Clone(keys), r.isOfOpenTenant); len(erased) > 0 { // no restore has removed their events
+		_, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps, DeleteReceipts: erased})
+		return 0, err
+	}
 	if r.State == nil {
 		first, tenant := tenancy.Split(keys[0])
 		if tenant.ID != "" {
@@ -283,6 +287,8 @@ func (r *Reconciler) correctKeys(ctx context.Context, readGaps gapReader) (int, 
 	_, err = r.request(ctx, model.ReconcileRequest{Gaps: gaps, DeleteReceipts: keys})
 	return len(keys), err
 }
+
+func (r *Reconciler) isOfOpenTenant(key string) bool { return !r.Ports.Closed.OwnsKey(key) }
 
 // reportShortenedKeys logs the keys that cannot be corrected, because neither module would recognize what is left of them.
 func (r *Reconciler) reportShortenedKeys(ctx context.Context, keys []string) {
@@ -380,6 +386,9 @@ func (r *Reconciler) findMissedDeliveries(ctx context.Context, after string) (mi
 			return nil, "", err
 		}
 		after = delivered[len(delivered)-1].EventID
+		isLastRead := len(delivered) < readSize // another read would only find the events that were delivered meanwhile
+		// The relay finishes the deliveries of a closed tenant without sending them.
+		delivered = slices.DeleteFunc(delivered, func(d model.Delivery) bool { return r.Ports.Closed.OwnsKey(d.Key) })
 		for page := range slices.Chunk(delivered, pageSize) {
 			ids := make([]string, len(page))
 			for i, d := range page {
@@ -392,7 +401,7 @@ func (r *Reconciler) findMissedDeliveries(ctx context.Context, after string) (mi
 			r.progress.advance(ctx, len(ids), ids[len(ids)-1])
 			missed = append(missed, slices.DeleteFunc(page, func(d model.Delivery) bool { return !slices.Contains(resp.Missed, d.EventID) })...)
 		}
-		if len(delivered) < readSize { // another read would only find the events that were delivered meanwhile
+		if isLastRead {
 			return missed, "", nil
 		}
 	}

@@ -105,6 +105,9 @@ func (r *resultRecorder) recordDelivered(d *queuedDelivery, e *model.Event) {
 
 // recordFailure does what jobs.Decide says about a delivery that has not succeeded.
 func (r *resultRecorder) recordFailure(d *queuedDelivery, err error) {
+	if r.dropIfClosed(d, nil) {
+		return
+	}
 	failure := model.FailureOf(err)
 	r.queue.mu.Lock()
 	decision := jobs.Decide(failure, d.Attempts, r.retryDelays) // under the lock, because an operator's retry resets Attempts

@@ -267,6 +267,7 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 	a.events = events[:0]
 	for i, d := range batch {
 		switch e := events[i]; {
+		case s.recorder.dropIfClosed(d, e):
 		case e == nil:
 			s.recorder.recordFailure(d, model.NewRefusedError(model.VerdictPermanent, "the event is no longer in the log"))
 		case slices.Contains(s.cfg.Settings.Park, e.ID):

@@ -152,6 +152,28 @@ func TestDeclarationsMatchTheDatabases(t *testing.T) {
 	})
 }
 
+// TestEachTableSaysHowItIsErased also fails for a table that claims to hold nothing of a tenant, and has a column for a key or a payload.
+func TestEachTableSaysHowItIsErased(t *testing.T) {
+	t.Parallel()
+	_, err := newPlace(t, owntables.SQLite).open(t, moduleWithEveryFeature(), func(db *sql.DB) {
+		for _, c := range catalog.Components() {
+			for _, table := range c.Tables {
+				require.NotNil(t, table.Erase, "table %s must say what the erasure of a tenant does with it", table.Name)
+				columns := queryStrings(t, db, `SELECT name FROM pragma_table_info($1) WHERE name IN ('key', 'data')`, table.Name)
+				primaryKey := queryStrings(t, db, `SELECT name FROM pragma_table_info($1) WHERE pk > 0 ORDER BY pk`, table.Name)
+				switch {
+				case table.Erase == owntables.HoldsNoTenant:
+					require.Empty(t, columns, table.Name)
+				case table.Erase != owntables.ErasedWithParent && table.Engines.Has(owntables.SQLite):
+					require.Equal(t, primaryKey, table.Erase.PrimaryKey, table.Name)
+					require.NotEmpty(t, table.Erase.Statements, table.Name)
+				}
+			}
+		}
+	})
+	require.NoError(t, err)
+}
+
 // TestTablesCanBeReplicated fails for a table whose changes PostgreSQL refuses once it is published for logical replication, and for a
 // sequence that replicated rows do not raise. The exceptions are a row that never changes, and the sequences that only a start uses.
 func TestTablesCanBeReplicated(t *testing.T) {
