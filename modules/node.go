@@ -8,4 +8,5 @@ import "holon/modules/runtime/kernel"
 //   - DataDir is the folder that holds the modules' databases, and Dir is this node's own folder below it.
 //   - Roots are the certificate authorities to trust for outside services, or nil for those of the system.
 //   - Ports are the node's listening addresses. To keep a URL from a client away from them, set net.Dialer.Control to Ports.Control.
+//   - InDevelopment is true under holon dev and in tests. A link in a mail can then begin with the result of the method LocalURL.
 type Node = kernel.Node

@@ -38,13 +38,13 @@ func Serve(newClient, methods any) Option {
 }
 
 // Uses declares that the module calls another module only if the program includes it. S is an interface of the other module's contract.
-// In a program without that module, constructors and routes get a nil S.
+// In a program without that module, or with another module of that name, constructors and routes get a nil S.
 func Uses[S any](module string) Option {
 	return func(m kernel.Module) kernel.Module {
 		if !slices.Contains(m.Uses, module) {
 			m.Uses = append(slices.Clip(m.Uses), module)
 		}
-		return withOnDemand(m, kernel.OnDemand{Key: wiring.KeyOf[S](), Constructor: func() (none S) { return none }})
+		return withOnDemand(m, kernel.OnDemand{Key: wiring.KeyOf[S](), StandsInFor: module, Constructor: func() (none S) { return none }})
 	}
 }
 

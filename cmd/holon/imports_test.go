@@ -19,6 +19,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/configs/runtime/loader"
+	"holon/modules/org/orgfx"
 	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -58,7 +59,7 @@ const modulesRuntime = "holon/modules/runtime/"
 
 // optionalModules are the packages of the modules that a program may leave out, apart from their contracts.
 var optionalModules = []string{"holon/modules/user/userfx", "holon/modules/user/internal/...",
-	"holon/modules/registry/registryfx", "holon/modules/registry/internal/..."}
+	"holon/modules/registry/registryfx", "holon/modules/registry/internal/...", "holon/modules/org/orgfx", "holon/modules/org/internal/..."}
 
 var rules = []importRule{
 	{packages: "holon/transport/contract", onlyStdlib: true, why: "every contract imports it",
@@ -93,6 +94,8 @@ var rules = []importRule{
 	{packages: "holon/modules/X/internal/...", never: []string{"go.uber.org/fx"}, why: "wiring belongs to the fx package"},
 	{packages: "holon/modules/X/Xfx", never: []string{"holon/cluster"}, exempt: []string{"holon/modules/registry/registryfx", "holon/modules/gateway/gatewayfx"},
 		why: "only the registry and the gateway look at the cluster"},
+	{packages: "holon/modules/org/...", never: []string{"holon/modules/runtime/...", "holon/modules/internal/...", "holon/modules/X/runtime/...",
+		"holon/transport/runtime/...", "holon/configs/runtime/...", "holon/cluster/..."}, why: "it uses only what any author can"},
 	{packages: "holon/modules/mail", onlyStdlib: true, except: []string{"holon/transport/status"}, why: "a module's rules may import it"},
 	{packages: "holon/...", never: []string{"github.com/wneessen/go-mail"}, exempt: []string{"holon/modules/runtime/messaging/mailer"},
 		why: "all modules send mail through one client"},
@@ -259,7 +262,7 @@ func TestNeeds(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	packages := packagesOf(t)
-	for _, m := range kernel.Complete(kernel.OpenAll(all()...)) {
+	for _, m := range kernel.Complete(repositoryModules()) {
 		used := make(map[string]bool)
 		for path, p := range packages {
 			if owner, ok := moduleOf(path); !ok || owner != m.Name {
@@ -366,7 +369,10 @@ func match(pattern, path, own string) (module string, ok bool) {
 	return "", false
 }
 
-var moduleNames = sync.OnceValue(func() []string { return kernel.Names(kernel.OpenAll(all()...)) })
+// repositoryModules returns the modules of this program, and the one that it leaves out.
+func repositoryModules() []kernel.Module { return kernel.OpenAll(append(all(), orgfx.Module())...) }
+
+var moduleNames = sync.OnceValue(func() []string { return kernel.Names(repositoryModules()) })
 
 // moduleOf returns the module a package belongs to.
 func moduleOf(path string) (string, bool) {
@@ -381,7 +387,7 @@ func moduleOf(path string) (string, bool) {
 // TestEveryContractHasAGoldenFile requires a golden file for each contract. Without one, no test detects a breaking change.
 func TestEveryContractHasAGoldenFile(t *testing.T) {
 	t.Parallel()
-	for _, m := range kernel.OpenAll(all()...) {
+	for _, m := range repositoryModules() {
 		if len(m.Contract.Methods)+len(m.Contract.Topics) > 0 {
 			require.FileExists(t, filepath.Join("..", "..", "modules", m.Name, "testdata", "contract.golden"),
 				"write modules/%s/contract_test.go as other modules have it", m.Name)

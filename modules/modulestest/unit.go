@@ -70,7 +70,8 @@ func newHolonNode(t *testing.T, c *config, all []kernel.Module, modulesToRun []s
 	}
 	flowHooks := flow.TestHooks{Crash: c.crashHook, OnParked: c.parkedRuns.add, IsStrict: true}
 	require.NoError(t, p.Wire(c.log, wiring.Group(extra...), wiring.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.watchHub, &u.clock),
-		wiring.ExportValues(flowHooks, &c.mailbox, modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: postgresConnector(t, c.database)}),
+		wiring.ExportValues(flowHooks, &c.mailbox, modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, InDevelopment: true,
+			Server: postgresConnector(t, c.database)}),
 		wiring.Export(func() prometheus.Registerer { return u.metrics })))
 	u.api = out.API
 	if u.api != nil {

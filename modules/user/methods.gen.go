@@ -106,6 +106,10 @@ var ChangePassword = contract.Method[ChangePasswordRequest, Session]{Name: "user
 var SetPassword = contract.Method[SetPasswordRequest, User]{Name: "user.set_password",
 	Callers: []contract.Caller{}}
 
+// FindProfiles describes the method user.find_profiles. See [Profiles.FindProfiles] for what it does.
+var FindProfiles = contract.Method[ProfilesRequest, ProfileList]{Name: "user.find_profiles", Idempotent: true,
+	Callers: []contract.Caller{"org"}}
+
 // ListRevocations describes the method user.list_revocations. See [Revocations.ListRevocations] for what it does.
 var ListRevocations = contract.Method[ListRevocationsRequest, RevocationPage]{Name: "user.list_revocations", Idempotent: true,
 	Callers: []contract.Caller{contract.Gateway}}
@@ -213,6 +217,7 @@ var methods = []contract.Described{
 	ListAccounts,
 	ChangePassword,
 	SetPassword,
+	FindProfiles,
 	ListRevocations,
 	SetRoles,
 	Refresh,

@@ -89,7 +89,7 @@ type Service interface {
 	Update(ctx context.Context, r UpdateRequest) (User, error)
 
 	// Delete removes an account with its sessions, API keys and order totals, for its owner or an admin. Errors: PermissionDenied,
-	// NotFound, PreconditionFailed.
+	// NotFound, PreconditionFailed; Conflict "last_owner" if an organisation of the org module has no other owner.
 	Delete(ctx context.Context, r DeleteRequest) (DeleteReply, error)
 
 	// List returns accounts to an admin, sorted by ID: the oldest come first, apart from imported IDs.

@@ -12,11 +12,13 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cluster"
+	"holon/cmd/internal/node/adminapi"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/modules"
 	"holon/modules/gateway/runtime/edge"
 	"holon/modules/order"
+	"holon/modules/org"
 	"holon/modules/registry"
 	"holon/modules/registry/runtime/registryadmin"
 	"holon/modules/runtime/db/moduledb"
@@ -84,6 +86,7 @@ type adminClients struct {
 	accounts  user.Operators
 	registry  registry.Service
 	customers order.Customers
+	orgs      adminapi.OrgHandler
 }
 
 // provideAdminClients returns the fx option that provides *adminClients. Modules see the calls of these clients as coming from a
@@ -93,6 +96,9 @@ func provideAdminClients(p program.Program) (fx.Option, error) {
 	if p.HasExampleShop() {
 		needs = append(needs, "order")
 	}
+	if p.HasOrgModule() {
+		needs = append(needs, "org")
+	}
 	type optionalClients struct {
 		fx.In
 
@@ -101,10 +107,13 @@ func provideAdminClients(p program.Program) (fx.Option, error) {
 		Accounts  user.Operators   `optional:"true"`
 		Registry  registry.Service `optional:"true"`
 		Customers order.Customers  `optional:"true"`
+		Orgs      org.Service      `optional:"true"`
+		OrgAdmin  org.Operators    `optional:"true"`
 	}
 	return kernel.Part(p.Modules, "node", contract.Node, needs,
 		wiring.Export(func(c optionalClients) *adminClients {
-			return &adminClients{users: c.Users, mail: c.Mail, accounts: c.Accounts, registry: c.Registry, customers: c.Customers}
+			return &adminClients{users: c.Users, mail: c.Mail, accounts: c.Accounts, registry: c.Registry, customers: c.Customers,
+				orgs: adminapi.OrgHandler{Orgs: c.Orgs, Operators: c.OrgAdmin}}
 		}))
 }
 

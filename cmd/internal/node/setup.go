@@ -142,6 +142,6 @@ func newNodeIdentity(s *settings.Settings, dir *datadir.NodeDir) (modules.Node, 
 	return modules.Node{
 		Server: server,
 		Name:   dir.Name, Program: s.Program.Name, Version: s.Program.Version, Boot: uuid.NewV7().String(), DataDir: s.Config.Data.Dir, Dir: dir.Path, NewStores: s.NewStores,
-		Ports: new(kernel.Ports), HTTPAddr: s.Config.HTTP.Addr, Roots: roots,
+		Ports: new(kernel.Ports), HTTPAddr: s.Config.HTTP.Addr, Roots: roots, InDevelopment: s.Placement().InDevelopment,
 	}, nil
 }

@@ -204,6 +204,7 @@ func (p *nodeComponents) newAdminAPI(peers admin.PeerClient, probes *adminapi.Pr
 		Gateway:      &adminapi.GatewayHandler{Settings: s, API: g.API, Routes: g.Routes, Recorder: g.Recorder, Timelines: timelines, Guards: g.Guards, Public: p.publicPort, Ready: p.state.Ready, Log: p.log},
 		LogLevel:     &adminapi.LogLevelHandler{Level: p.setup.process.logLevel},
 		Moves:        p.moves,
+		Orgs:         g.AdminClients.orgs,
 		Program:      &adminapi.ProgramHandler{Settings: s, API: g.API, Routes: g.Routes, Public: p.publicPort},
 		Registry:     services,
 		Requests:     &adminapi.RequestHandler{Node: name, Store: timelines, Recorder: g.Recorder, View: net.cluster.View, Auth: auth},

@@ -13,6 +13,7 @@ import (
 
 	"holon/modules/broker"
 	"holon/modules/order"
+	"holon/modules/org"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
@@ -62,9 +63,14 @@ func (p Program) ModuleNames() []string { return kernel.Names(p.Modules) }
 func (p Program) HasModule(module string) bool { return slices.Contains(p.ModuleNames(), module) }
 
 // HasExampleShop reports whether the program has holon's own module order, and not just a module of that name.
-func (p Program) HasExampleShop() bool {
+func (p Program) HasExampleShop() bool { return p.publishes(order.WasCreated) }
+
+// HasOrgModule reports whether the program has holon's own module org, and not just a module of that name.
+func (p Program) HasOrgModule() bool { return p.publishes(org.WasCreated) }
+
+func (p Program) publishes(topic contract.AnyTopic) bool {
 	return slices.ContainsFunc(p.Modules, func(m kernel.Module) bool {
-		return slices.ContainsFunc(m.Contract.Topics, func(t contract.AnyTopic) bool { return t != nil && t.Info() == order.WasCreated.Info() })
+		return slices.ContainsFunc(m.Contract.Topics, func(t contract.AnyTopic) bool { return t != nil && t.Info() == topic.Info() })
 	})
 }
 

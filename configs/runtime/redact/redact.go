@@ -35,6 +35,7 @@ var secretPatterns = []struct {
 	{"hln1.", regexp.MustCompile(`(hln1\.)[a-z2-7]{8,}()`)},
 	{"hlns1.", regexp.MustCompile(`(hlns1\.)[a-z2-7]{8,}()`)},
 	{"holon_", regexp.MustCompile(`(holon_[a-z0-9]{16}_)[a-z0-9]{16,}()`)},
+	{"holonorg_", regexp.MustCompile(`(holonorg_[a-z0-9]{16}_)[a-z0-9]{16,}()`)},
 	{"whsec_", regexp.MustCompile(`(whsec_)[A-Za-z0-9+/=]{8,}()`)},
 	{".eyJ", regexp.MustCompile(`(eyJ[\w-]+\.eyJ[\w-]+\.)[\w-]+()`)},
 	{"-----BEGIN ", regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*(?:PRIVATE KEY|SECRET)-----).+?(-----END |"|$)`)},

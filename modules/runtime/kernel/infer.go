@@ -18,7 +18,7 @@ import (
 // Complete returns a copy of the modules with the Needs, Subscribers, topics and watched topics that follow from their parts.
 //
 // To Needs it adds each module whose client a constructor takes, unless the parameter is optional or the module is in Uses. It removes a
-// name that is also in Uses, if no module in all has that name.
+// name that is also in Uses, if no module in all has that name. From Uses it removes each module that has none of the used interfaces.
 func Complete(all []Module) []Module {
 	out := slices.Clone(all)
 	clients := newClientFinder(all)
@@ -28,11 +28,20 @@ func Complete(all []Module) []Module {
 		out[i].Watches = AddTopics(m.Watches, watched...)
 		out[i].RouteWatches = AddTopics(m.RouteWatches, watchedByRoutes...)
 		out[i].Needs = clients.needsOf(m, clients.offers[i])
+		out[i].Uses = slices.DeleteFunc(slices.Clone(m.Uses), func(name string) bool { return m.getsOnlyStandIns(all, name) })
 		out[i].Subscribers = activeSubscribers(all, m.Subscribers)
 		out[i] = withTenantSchedules(all, out[i], clients.offers[i])
 		out[i] = withReplyEraser(all, out[i], clients.offers[i])
 	}
 	return out
+}
+
+// getsOnlyStandIns reports whether m uses interfaces of the named module, and the program has none of them. The program then lacks that
+// module, or has its own of the same name.
+func (m Module) getsOnlyStandIns(all []Module, name string) bool {
+	used := slices.DeleteFunc(slices.Clone(m.OnDemand), func(v OnDemand) bool { return v.StandsInFor != name })
+	other, _ := findModule(all, name) // a missing module has no client
+	return len(used) > 0 && !slices.ContainsFunc(used, func(v OnDemand) bool { return other.clientSatisfiesType(v.Key) })
 }
 
 // clientFinder finds the modules whose clients a constructor takes. offers and clientTypes have an element for each module in all.

@@ -179,8 +179,12 @@ func (l *wiringLayout) inStartOrder(runs moduleRunList) (sorted moduleRunList) {
 	return sorted
 }
 
-// dependencies returns the modules that the given module calls, which start before it and stop after it.
+// dependencies returns the modules that the given module calls, which start before it and stop after it. Of two modules
+// that call each other, the one that is needed starts first.
 func (l *wiringLayout) dependencies(module string) []string {
 	m, _ := findModule(l.placement.All, module) // every run belongs to a module of the program
-	return l.placement.modulesCalledByImplementation(m)
+	return slices.DeleteFunc(l.placement.modulesCalledByImplementation(m), func(name string) bool {
+		called, _ := findModule(l.placement.All, name)
+		return slices.Contains(called.Needs, module) && !slices.Contains(m.Needs, name)
+	})
 }

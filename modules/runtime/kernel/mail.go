@@ -3,6 +3,7 @@ package kernel
 import (
 	"cmp"
 	"log/slog"
+	"net"
 	"slices"
 
 	"go.uber.org/fx"
@@ -23,6 +24,22 @@ type optionalMailbox struct {
 func (m Module) MaySendMail() bool {
 	usage := wiring.InspectOptions(m.Implementation)
 	return usage.HasRaw || slices.Contains(usage.Takes, wiring.KeyOf[mail.Sender]()) || slices.Contains(usage.Takes, wiring.KeyOf[*mailer.Client]())
+}
+
+// LocalURL returns the address at which a browser on this machine reaches the gateway, for links in mails during development. If the node
+// has no public port, it assumes a gateway at the port of the setting http.addr.
+func (n Node) LocalURL() string {
+	if addr := n.Ports.All()["http"]; addr != "" {
+		return "http://" + addr
+	}
+	host, port, err := net.SplitHostPort(n.HTTPAddr)
+	if err != nil || port == "0" {
+		host, port = "", "8080"
+	}
+	if !mailer.IsLoopback(host) {
+		host = "127.0.0.1"
+	}
+	return "http://" + net.JoinHostPort(host, port)
 }
 
 // newMailClient returns the node's mail client.

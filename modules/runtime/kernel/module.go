@@ -67,6 +67,8 @@ type Module struct {
 type OnDemand struct {
 	Key         wiring.Key
 	Constructor any
+	// StandsInFor names the module whose client the value replaces in a program without it. It is empty for a feed.
+	StandsInFor string
 	// Watchers is the constructor of the watchers that send the events of Topics to a feed. It is nil for a client.
 	Watchers any
 	Topics   []contract.AnyTopic
@@ -130,6 +132,8 @@ type Node struct {
 	HTTPAddr string
 	// Roots are the certificate authorities to trust for outside services. If Roots is nil, the system's authorities are trusted.
 	Roots *x509.CertPool
+	// InDevelopment is true under the commands dev, demo and chaos, and in tests.
+	InDevelopment bool
 	// HasCrashed is true if the node's last run has ended with a panic or another fatal error of Go.
 	HasCrashed bool
 }

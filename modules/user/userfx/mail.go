@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"strings"
 	"time"
 
@@ -96,7 +95,7 @@ type workerParams struct {
 // newWorker returns the worker that sends queued mails, or nil if this node cannot send mail. In development, a node that has no mail
 // sender writes the mails into files.
 func (p workerParams) newWorker() (*links.Worker, error) {
-	s, sender, ports := p.Settings.Mail.withDefaults(), p.Sender, p.Node.Ports.All()
+	s, sender := p.Settings.Mail.withDefaults(), p.Sender
 	builtIn := builtInSender{client: *p.Client, log: p.Log}
 	if sender == nil && builtIn.client.HasServer() {
 		p.Log.Warn("the user module does not use the mail server, because its links need the public address of the gateway",
@@ -113,21 +112,8 @@ func (p workerParams) newWorker() (*links.Worker, error) {
 	default:
 		return nil, nil
 	}
-	base := strings.TrimRight(cmp.Or(s.URL, "http://"+cmp.Or(ports["http"], defaultGatewayAddr(p.Node.HTTPAddr))), "/")
+	base := strings.TrimRight(cmp.Or(s.URL, p.Node.LocalURL()), "/")
 	return links.NewWorker(p.Queue, p.Core.Addresses, links.MailComposer{
 		ResetPage: cmp.Or(s.ResetPage, base+api.ResetPath), VerifyPage: cmp.Or(s.VerifyPage, base+api.VerifyPath), Rewrite: p.Options.Texts,
 	}, sender), nil
-}
-
-// defaultGatewayAddr returns the host and port that links in mails point to, if this node runs no gateway. It assumes a gateway on
-// this machine, at the port of the setting http.addr.
-func defaultGatewayAddr(httpAddr string) string {
-	host, port, err := net.SplitHostPort(httpAddr)
-	if err != nil || port == "0" {
-		host, port = "", "8080"
-	}
-	if !mailer.IsLoopback(host) {
-		host = "127.0.0.1"
-	}
-	return net.JoinHostPort(host, port)
 }

@@ -72,6 +72,6 @@ func TestDefaultGatewayAddr(t *testing.T) {
 		"localhost:9000": "localhost:9000", "[::1]:9000": "[::1]:9000", ":9000": "127.0.0.1:9000", "[::]:9000": "127.0.0.1:9000",
 		"127.0.0.1:0": "127.0.0.1:8080", "": "127.0.0.1:8080",
 	} {
-		require.Equal(t, want, defaultGatewayAddr(setting), setting)
+		require.Equal(t, "http://"+want, modules.Node{HTTPAddr: setting}.LocalURL(), setting)
 	}
 }

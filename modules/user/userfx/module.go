@@ -10,6 +10,7 @@ import (
 	"holon/modules/internal/roles"
 	"holon/modules/internal/unchecked"
 	"holon/modules/order"
+	"holon/modules/org"
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/kernel"
 	"holon/modules/user"
@@ -42,7 +43,8 @@ func With(o Options) modules.Module {
 		modules.About("accounts, sign-in, API keys and the keys of access tokens"),
 		modules.Settings(defaultSettings),
 		roles.Declare(append([]string{contract.RoleAdmin}, o.Roles...)),
-		unchecked.Declare(user.Exists, user.Gone, user.ListRevocations),
+		unchecked.Declare(user.Exists, user.Gone, user.ListRevocations, user.FindProfiles),
+		modules.Uses[org.Owners]("org"),
 		modules.Serve(api.NewClient, api.Methods[contractImplementation]),
 		modules.SharedCommits(),
 		modules.SharedByTenants(),
@@ -65,10 +67,11 @@ func With(o Options) modules.Module {
 
 // addRoutes shows the order totals of accounts only in a program with the example shop.
 func addRoutes(a *web.API, program kernel.Placement, service user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles,
-	links user.Links, checker user.LinkChecker, support user.Support, devices user.Devices,
+	links user.Links, checker user.LinkChecker, support user.Support, devices user.Devices, owners org.Owners,
 ) {
 	clients := api.Clients{
 		Service: service, Sessions: sessions, Passwords: passwords, Roles: roles, Links: links, LinkChecker: checker, Support: support, Devices: devices,
+		Owners: owners,
 	}
 	if kernel.IsPublished(program.All, order.WasCreated) {
 		api.AddRoutesWithOrders(a, clients)
@@ -84,9 +87,12 @@ type contractImplementation struct {
 	*links.Service
 }
 
-func newCore(s core.Stores, mails *links.Queue, db *moduledb.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer) (*core.Core, error) {
+func newCore(s core.Stores, mails *links.Queue, db *moduledb.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer,
+	owners org.Owners,
+) (*core.Core, error) {
 	coreSettings := settings.coreSettings()
 	coreSettings.HasReplicas, coreSettings.Roles, coreSettings.Log, coreSettings.MailQueue = db.Shared(), options.Roles, log, mails
+	coreSettings.Owners = owners
 	c, err := core.New(s, o, coreSettings, time.Now)
 	if err != nil {
 		return nil, err

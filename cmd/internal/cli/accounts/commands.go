@@ -12,5 +12,6 @@ func Commands(e program.CommandEnvironment) []*cobra.Command {
 	return []*cobra.Command{
 		cmdutil.RequireModules(e, cmdutil.WithVerbatimOutput(e, newUserCommand(e)), "user"),
 		cmdutil.RequireModules(e, cmdutil.WithVerbatimOutput(e, newAPIKeyCommand(e)), "user"),
+		cmdutil.WithVerbatimOutput(e, newOrgCommand(e)),
 	}
 }

@@ -38,6 +38,7 @@ type API struct {
 	Gateway      *GatewayHandler
 	LogLevel     *LogLevelHandler
 	Moves        *MoveHandler
+	Orgs         OrgHandler
 	Program      *ProgramHandler
 	Registry     *RegistryHandler
 	Requests     *RequestHandler
@@ -72,6 +73,7 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("POST /call", a.Calls.serve)
 	mux.HandleFunc("POST /backup", a.Auth.commandHandler("backup", jsonCommand(a.Backup)))
 	a.Users.mount(mux, a.Auth)
+	a.Orgs.mount(mux, a.Auth)
 	a.Auth.mountConsoleSignIn(mux)
 	a.mountForwardableRoutes(mux, forward)
 	mux.HandleFunc("GET /nodes/{node}/{path...}", forward.serveHTTP)

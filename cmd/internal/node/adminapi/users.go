@@ -115,12 +115,16 @@ func suspendCommand(undo bool) func(user.Support, context.Context, user.AddressR
 	}
 }
 
-// userModuleCommand returns a commandFunc that calls a method of the user module. It rejects unknown JSON fields, because a misspelt
-// lifetime would create an API key that never expires.
 func userModuleCommand[S, Req, Resp any](users S, do func(S, context.Context, Req) (Resp, error)) commandFunc {
+	return moduleCommand("user", users, do)
+}
+
+// moduleCommand returns a commandFunc that calls a method of a module. It rejects unknown JSON fields, because a misspelt lifetime would
+// create an API key that never expires.
+func moduleCommand[S, Req, Resp any](module string, client S, do func(S, context.Context, Req) (Resp, error)) commandFunc {
 	return func(ctx context.Context, body []byte) (any, error) {
-		if any(users) == nil {
-			return nil, errNoSuchModule("user")
+		if any(client) == nil {
+			return nil, errNoSuchModule(module)
 		}
 		var r Req
 		d := json.NewDecoder(bytes.NewReader(body))
@@ -128,7 +132,7 @@ func userModuleCommand[S, Req, Resp any](users S, do func(S, context.Context, Re
 		if err := d.Decode(&r); err != nil {
 			return nil, status.New(status.Malformed, "", "the body is not valid JSON for this command: %v", err)
 		}
-		return do(users, ctx, r)
+		return do(client, ctx, r)
 	}
 }
 

@@ -24,6 +24,7 @@ type everyMethodOfTheContract interface {
 	user.Operators
 	user.Directory
 	user.Passwords
+	user.Profiles
 	user.Revocations
 	user.Roles
 	user.Sessions
@@ -67,6 +68,7 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(user.ListAccounts, impl.ListAccounts),
 		rpc.Handle(user.ChangePassword, impl.ChangePassword),
 		rpc.Handle(user.SetPassword, impl.SetPassword),
+		rpc.Handle(user.FindProfiles, impl.FindProfiles),
 		rpc.Handle(user.ListRevocations, impl.ListRevocations).WithoutMiddleware(),
 		rpc.Handle(user.SetRoles, impl.SetRoles),
 		rpc.Handle(user.Refresh, impl.Refresh),
@@ -118,6 +120,7 @@ func NewClient(link rpc.Link) user.Service {
 		callListAccounts:        rpc.Bind(link, user.ListAccounts),
 		callChangePassword:      rpc.Bind(link, user.ChangePassword),
 		callSetPassword:         rpc.Bind(link, user.SetPassword),
+		callFindProfiles:        rpc.Bind(link, user.FindProfiles),
 		callListRevocations:     rpc.Bind(link, user.ListRevocations),
 		callSetRoles:            rpc.Bind(link, user.SetRoles),
 		callRefresh:             rpc.Bind(link, user.Refresh),
@@ -167,6 +170,7 @@ type generatedClient struct {
 	callListAccounts        func(context.Context, user.ListRequest) (user.Page, error)
 	callChangePassword      func(context.Context, user.ChangePasswordRequest) (user.Session, error)
 	callSetPassword         func(context.Context, user.SetPasswordRequest) (user.User, error)
+	callFindProfiles        func(context.Context, user.ProfilesRequest) (user.ProfileList, error)
 	callListRevocations     func(context.Context, user.ListRevocationsRequest) (user.RevocationPage, error)
 	callSetRoles            func(context.Context, user.SetRolesRequest) (user.User, error)
 	callRefresh             func(context.Context, user.RefreshRequest) (user.Session, error)
@@ -287,6 +291,10 @@ func (c *generatedClient) ChangePassword(ctx context.Context, r user.ChangePassw
 
 func (c *generatedClient) SetPassword(ctx context.Context, r user.SetPasswordRequest) (user.User, error) {
 	return c.callSetPassword(ctx, r)
+}
+
+func (c *generatedClient) FindProfiles(ctx context.Context, r user.ProfilesRequest) (user.ProfileList, error) {
+	return c.callFindProfiles(ctx, r)
 }
 
 func (c *generatedClient) ListRevocations(ctx context.Context, r user.ListRevocationsRequest) (user.RevocationPage, error) {

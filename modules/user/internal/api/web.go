@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"holon/modules/org"
 	"holon/modules/user"
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -23,6 +24,8 @@ type Clients struct {
 	LinkChecker user.LinkChecker
 	Support     user.Support
 	Devices     user.Devices
+	// Owners is nil in a program without the org module.
+	Owners org.Owners
 }
 
 // AddRoutes adds the module's HTTP routes.
@@ -50,9 +53,12 @@ func addRoutes[P any](a *web.API, c Clients, aboutETag string, toProfile func(us
 		About: "For the account's owner and admins. Fields that you omit keep their values.",
 		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Conflict, status.PreconditionFailed,
 			status.Exhausted, status.StorageFull}, NeedsClient: true}, r.update)
+	deleteCodes := []status.Code{status.PermissionDenied, status.NotFound, status.PreconditionFailed, status.StorageFull}
+	if c.Owners != nil { // the org module keeps the account of a last owner
+		deleteCodes = append(deleteCodes, status.Conflict)
+	}
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/users/{id}", ID: "delete-user", Summary: "Delete an account",
-		About: "For the account's owner and admins.", Status: http.StatusNoContent,
-		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.PreconditionFailed, status.StorageFull}}, r.delete)
+		About: "For the account's owner and admins.", Status: http.StatusNoContent, Codes: deleteCodes}, r.delete)
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions", ID: "sign-in", Summary: "Sign in",
 		About: "Returns an access token for the Authorization header of other requests, and a refresh token to renew it. " +
 			"Keep the response's header Device-Token, and send it with the next sign-in: strangers' wrong passwords then cannot lock you out. " +

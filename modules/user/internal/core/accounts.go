@@ -8,6 +8,7 @@ import (
 	"time"
 	"uuid"
 
+	"holon/modules/org"
 	"holon/modules/user"
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -24,6 +25,7 @@ type Accounts struct {
 	publisher Publisher
 	now       func() time.Time
 	policy    AccountPolicy
+	owners    org.Owners // may be nil
 }
 
 // Register creates an account.
@@ -245,6 +247,11 @@ func (a *Accounts) saveProfile(ctx context.Context, db AccountTables, before Acc
 func (a *Accounts) Delete(ctx context.Context, req user.DeleteRequest) (user.DeleteReply, error) {
 	if err := requireSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.DeleteReply{}, err
+	}
+	if a.owners != nil {
+		if _, err := a.owners.CheckAccountDeletion(ctx, org.AccountRef{User: req.ID}); err != nil {
+			return user.DeleteReply{}, err
+		}
 	}
 	err := a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
 		last, err := readAccountToChange(ctx, db.Accounts, req.ID, req.IfVersion)

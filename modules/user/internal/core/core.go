@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"holon/modules/org"
 	"holon/transport/contract"
 	"holon/transport/status"
 )
@@ -50,6 +51,8 @@ type Settings struct {
 	AccountPolicy
 	// MailQueue queues the mails that changes of an account cause. It must not be nil.
 	MailQueue MailQueue
+	// Owners is the org module, which may refuse the deletion of an account. It is nil in a program without that module.
+	Owners org.Owners
 	// Log is the module's logger. It may be nil.
 	Log *slog.Logger
 	// HasReplicas is true if other instances of the module may use the same database.
@@ -113,7 +116,7 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 	passwords := &Passwords{store: stores.Accounts, auth: auth, hasher: hasher, attempts: attempts, sessions: sessions, mails: s.MailQueue}
 	accounts := &Accounts{
 		store: stores.Accounts, auth: auth, hasher: hasher, attempts: attempts, sessions: sessions, mails: s.MailQueue, publisher: publisher, now: now,
-		policy: s.AccountPolicy,
+		policy: s.AccountPolicy, owners: s.Owners,
 	}
 	roles := &Roles{store: stores.Accounts, revocations: revocations, declared: s.Roles}
 	return &Core{

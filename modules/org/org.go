@@ -1,0 +1,88 @@
+package org
+
+import (
+	"context"
+
+	"holon/transport/contract"
+)
+
+// Service has the methods for organisations. Get, Rename and Delete work on the context's organisation, as do the methods of [Members],
+// [Invitations] and [Keys]. They fail with NotFound for a caller who is no member, and with PermissionDenied for one who lacks the role.
+type Service interface {
+	// Create makes an organisation whose owner is the caller. Errors: Conflict "too_many_orgs"; Exhausted "daily_limit".
+	Create(ctx context.Context, r CreateRequest) (Org, error)
+	// ListMine returns the caller's organisations, sorted by name.
+	//holon:idempotent
+	ListMine(ctx context.Context, r struct{}) (List[Org], error)
+	// Get returns the organisation to a member.
+	//holon:idempotent
+	Get(ctx context.Context, r struct{}) (Org, error)
+	// Rename changes the name, for an admin. The host names stay.
+	//holon:idempotent
+	Rename(ctx context.Context, r RenameRequest) (Org, error)
+	// ListAll returns all organisations by ID, to an operator or to a module with a Grant.
+	//holon:idempotent callers=node
+	ListAll(ctx context.Context, r contract.PageRequest) (contract.Page[Summary], error)
+}
+
+// Org is an organisation as one of its members sees it.
+type Org struct {
+	ID    string   `json:"id"`
+	Name  string   `json:"name"`
+	Roles []string `json:"roles" doc:"Your roles in it."`
+	Hosts []string `json:"hosts" doc:"Its host names."`
+}
+
+// Summary is an organisation in the list of all.
+type Summary struct {
+	ID      string `json:"id"`
+	Name    string `json:"name"`
+	Members int    `json:"members"`
+	Owners  int    `json:"owners"`
+}
+
+// List is a list that is short enough to need no pages.
+type List[T any] struct {
+	Items []T `json:"items"`
+}
+
+// Ref names an organisation by its ID.
+type Ref struct {
+	Org string `json:"org" path:"org"`
+}
+
+// CreateRequest describes a new organisation. Its name need not be unique.
+type CreateRequest struct {
+	Name string        `json:"name" minLength:"1" maxLength:"100"`
+	Once contract.Once `json:"once"`
+}
+
+// RenameRequest has an organisation's new name.
+type RenameRequest struct {
+	Name string `json:"name" minLength:"1" maxLength:"100"`
+}
+
+// Erasure is the state of a deleted organisation's data.
+type Erasure struct {
+	IsComplete bool `json:"complete" doc:"Whether every module has erased the organisation's data."`
+}
+
+// AllIDs returns the function with which schedule.ForEachTenant lists the organisations. The calling module needs a Grant for [ListAll].
+func AllIDs(orgs Service) func(context.Context) ([]string, error) {
+	return func(ctx context.Context) (ids []string, err error) {
+		r := contract.PageRequest{Limit: contract.MaxPageLimit}
+		for {
+			page, err := orgs.ListAll(ctx, r)
+			if err != nil {
+				return nil, err
+			}
+			for _, o := range page.Items {
+				ids = append(ids, o.ID)
+			}
+			if page.NextCursor == "" {
+				return ids, nil
+			}
+			r.Cursor = page.NextCursor
+		}
+	}
+}

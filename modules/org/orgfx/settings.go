@@ -1,0 +1,75 @@
+package orgfx
+
+import (
+	"errors"
+	"net/url"
+	"strings"
+	"time"
+
+	"holon/configs"
+	"holon/modules"
+	"holon/modules/org/internal/api"
+	"holon/modules/org/internal/service"
+)
+
+// Settings is the section `org` of the configuration.
+type Settings struct {
+	URL            string        `yaml:"url" help:"public address of the gateway, such as https://app.example.com; links in invitations begin with it"`
+	InvitationPage string        `yaml:"invitation_page" help:"URL of your own page for invitations; empty means the built-in page below url"`
+	InvitationTTL  time.Duration `yaml:"invitation_ttl" help:"how long an invitation is valid; 1m to 2160h"`
+	Domain         string        `yaml:"domain" help:"domain below which each organisation has a host name, such as example.com; empty means none"`
+	MaxPerUser     int           `yaml:"max_per_user" help:"how many organisations a user may belong to, and may create in a day; 1 to 10000"`
+	MaxInvitations int           `yaml:"max_invitations" help:"how many open invitations an organisation may have; 1 to 5000"`
+	MaxMailsPerDay int           `yaml:"max_mails_per_day" help:"how many invitations a user may send in a day, in all organisations; 1 to 100000"`
+	MaxKeys        int           `yaml:"max_keys" help:"how many API keys an organisation may have; 1 to 5000"`
+}
+
+func defaultSettings() *Settings {
+	return &Settings{InvitationTTL: 7 * 24 * time.Hour, MaxPerUser: 100, MaxInvitations: 200, MaxMailsPerDay: 100, MaxKeys: 100}
+}
+
+// Validate stops the start if a setting cannot work.
+func (s *Settings) Validate() error {
+	return errors.Join(
+		validateURL("url", s.URL, "?#"),
+		validateURL("invitation_page", s.InvitationPage, "#"),
+		configs.Between("invitation_ttl", s.InvitationTTL, time.Minute, 90*24*time.Hour),
+		validateDomain(s.Domain),
+		configs.Between("max_per_user", s.MaxPerUser, 1, 10_000),
+		configs.Between("max_invitations", s.MaxInvitations, 1, 5000),
+		configs.Between("max_mails_per_day", s.MaxMailsPerDay, 1, 100_000),
+		configs.Between("max_keys", s.MaxKeys, 1, 5000))
+}
+
+// validateURL accepts an empty value, or an absolute URL without the forbidden characters.
+func validateURL(key, value, forbidden string) error {
+	if value == "" {
+		return nil
+	}
+	u, err := url.Parse(value)
+	isWeb := err == nil && (u.Scheme == "https" || u.Scheme == "http")
+	if !isWeb || u.Hostname() == "" || u.User != nil || strings.ContainsAny(value, forbidden+" ") {
+		return configs.Invalid(key, "must be a URL such as https://app.example.com, without a user name, spaces or any of %q", forbidden)
+	}
+	return nil
+}
+
+func validateDomain(domain string) error {
+	if domain != "" && !service.IsHost(domain) {
+		return configs.Invalid("domain", "must be a host name in lower case, such as example.com, without a scheme, a port or *")
+	}
+	return nil
+}
+
+// invitationPage returns the URL that an invitation's link opens, or "". A node's own port is known only after its start.
+func (s *Settings) invitationPage(node modules.Node) string {
+	switch {
+	case s.InvitationPage != "":
+		return s.InvitationPage
+	case s.URL != "":
+		return strings.TrimRight(s.URL, "/") + api.PagePath
+	case node.InDevelopment:
+		return node.LocalURL() + api.PagePath
+	}
+	return ""
+}
