@@ -15,6 +15,7 @@ import (
 
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/erasure"
 	"holon/modules/runtime/kernel/runmetrics"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/inlets"
@@ -41,11 +42,12 @@ import (
 // The caller must not run two steps for the same module at once. It must not start or stop single modules while the whole node starts
 // or stops. Methods that only read may be called at any time.
 type Host struct {
-	node    *nodeServices
-	layout  *wiringLayout
-	factory *moduleRunFactory
-	runs    *moduleRunTable
-	health  healthChecker
+	node     *nodeServices
+	layout   *wiringLayout
+	factory  *moduleRunFactory
+	runs     *moduleRunTable
+	health   healthChecker
+	erasures *erasure.Hub
 	// mesh is nil on a node that does not connect to other nodes.
 	mesh *mesh.Node
 	// claimHome gets the other nodes' agreement that only this node runs a module. The Host keeps the function from ClaimHomes, for
@@ -64,6 +66,7 @@ type optionalMeshParams struct {
 func newHost(
 	l *wiringLayout, shared moduleComponents, values wiring.Values, d *dispatch.Dispatcher, a *adapter.Adapter, local *bus.Local, statuses *StatusTable, log *slog.Logger,
 	registry prometheus.Registerer, hub *watching.Hub, inletHub *inlets.Hub, optional optionalMeshParams, node Node,
+	erasures *erasure.Hub,
 ) (*Host, error) {
 	metrics, err := runmetrics.New(registry)
 	if err != nil {
@@ -73,6 +76,7 @@ func newHost(
 	declared := sync.OnceValue(func() *release.Declarations { return declareWithBrokers(l.placement) })
 	s.deployer = &deployer{declared: declared, placement: l.placement, version: node.Version, log: log}
 	h := &Host{node: s, layout: l, factory: &moduleRunFactory{nodeServices: s, layout: l, values: values, metrics: metrics}, mesh: optional.Mesh}
+	h.erasures = erasures
 	l.hostCreated = true
 	all, err := h.factory.constructInitialModules(shared)
 	if err != nil {

@@ -135,7 +135,8 @@ func impliedStorage(m Module) fx.Option {
 	isDatabase := func(k wiring.Key) bool { return slices.Contains(databaseKeys, k) }
 	hasStorage := slices.Contains(usage.Provides, wiring.KeyOf[*moduledb.DB]())
 	kinds := wiring.NotesOf[*wiring.Kind](usage)
-	recordsWork := slices.Contains(kinds, EventHandlers) || slices.Contains(kinds, Schedules) // a flow has handlers too
+	recordsWork := slices.Contains(kinds, EventHandlers) || slices.Contains(kinds, Schedules) || // a flow has handlers too
+		slices.Contains(kinds, ErasureHooks)
 	takesDatabase := slices.ContainsFunc(usage.ExternalDependencies(), isDatabase)
 	if !recordsWork || hasStorage || takesDatabase {
 		return nil

@@ -157,7 +157,7 @@ func PlainHandler() fx.Option {
 // Storage gives a module its database, its event log, its outbox, and its connections to brokers in both directions.
 func Storage(migrations fs.FS, adoptedSchema string) fx.Option {
 	return wiring.List(
-		wiring.Provide(newEventLog, newReleaseStore, newOutletPublisher, newOutbox, newAuthorsOutbox, newTenantWork),
+		wiring.Provide(newEventLog, newReleaseStore, newOutletPublisher, newOutbox, newAuthorsOutbox, newTenantWork, newAuthorsEraser),
 		wiring.Provide(func(db *moduledb.DB) *storage.DB { return (*storage.DB)(db) }),
 		wiring.Provide(func(db *moduledb.DB) recordsDB { return recordsDB{db} }),
 		wiring.ProvideToGroup("releases", func(s *release.Store, o *delivery.Outbox) *release.Store {

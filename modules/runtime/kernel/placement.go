@@ -116,8 +116,8 @@ func (p Placement) Wire(log *slog.Logger, node ...fx.Option) (err error) {
 
 // sharedServiceOptions returns the fx options that provide the objects which all modules of a node share.
 func (p Placement) sharedServiceOptions(l *wiringLayout) fx.Option {
-	return wiring.Group(wiring.Export(p.newDispatcher, p.newAdapter, newMailClient, NewStatusTable, newInletHub, newHost), provideEventServices(),
-		wiring.ExportValues(p, l))
+	return wiring.Group(wiring.Export(p.newDispatcher, p.newAdapter, newMailClient, NewStatusTable, newInletHub, newErasureHub, newHost),
+		provideEventServices(), wiring.ExportValues(p, l))
 }
 
 // optionalNodeServices holds the dependencies that a node may lack. A node outside a cluster has no Remote, and a node without tracing
@@ -192,7 +192,7 @@ func (p Placement) newWiringLayout() (*wiringLayout, error) {
 
 func (p Placement) implementationPart(m Module) (*modulePart, error) {
 	offer, _ := m.provideOnDemand(p.All, m.Implementation, Watchers)
-	offer = append(offer, impliedStorage(m), p.supplySettings(m))
+	offer = append(offer, impliedStorage(m), erasureParticipant(p.All, m), p.supplySettings(m))
 	if wiring.InspectOptions(m.Implementation).HasRaw {
 		offer = append(offer, wiring.MayTake[func(Node, *slog.Logger, prometheus.Registerer, trace.TracerProvider, mail.Sender)]())
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"holon/modules/runtime/erasure"
 	"holon/modules/runtime/kernel/runmetrics"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/outlets"
@@ -72,6 +73,9 @@ func (run *moduleRun) registerHandlers() error {
 	}
 	for _, r := range run.Receivers {
 		errs = append(errs, r.RegisterRPCMethod())
+	}
+	for _, p := range runnersOfType[*erasure.Participant](run) {
+		errs = append(errs, p.Register())
 	}
 	for _, handler := range run.HTTPHandlers {
 		errs = append(errs, run.adapter.Register(handler.module, handler.handler, m.HTTP.Health))
@@ -144,9 +148,7 @@ func (run *moduleRun) start(ctx context.Context) error {
 	for _, s := range run.Releases {
 		runners = append(runners, moduleRunner{run.name, &s.Takeover})
 	}
-	if i := slices.IndexFunc(runners, func(r moduleRunner) bool { _, ok := r.Runner.(*scheduler.Scheduler); return ok }); i >= 0 {
-		runners = slices.Concat(runners[:i], runners[i+1:], runners[i:i+1]) // a scheduled job may need what a worker has started
-	}
+	slices.SortStableFunc(runners, func(a, b moduleRunner) int { return cmp.Compare(startRank(a), startRank(b)) })
 	for _, r := range runners {
 		if err := run.startRunner(ctx, r); err != nil {
 			return fmt.Errorf("start module %s: %w", run.name, err)
@@ -163,6 +165,15 @@ func (run *moduleRun) start(ctx context.Context) error {
 	run.statuses.Set(run.name, Ready)
 	run.log.Debug("module ready", "module", run.name)
 	return nil
+}
+
+// startRank puts the runners last that call the module's functions, because those may need what a worker has started.
+func startRank(r moduleRunner) int {
+	switch r.Runner.(type) {
+	case *scheduler.Scheduler, *erasure.Participant:
+		return 1
+	}
+	return 0
 }
 
 // startRunner starts a background worker. If ctx is cancelled, startRunner still waits for r.Start to return, so that a worker that

@@ -130,6 +130,9 @@ func (runs moduleRunList) closeStores(ctx context.Context) error {
 }
 
 func (runs moduleRunList) startModules(ctx context.Context) error {
+	if err := runs.loadErasures(ctx); err != nil {
+		return err
+	}
 	for _, run := range runs { // first, because a watcher may start before its publisher
 		run.startSendingToWatchers(ctx)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/dig"
 
+	"holon/modules/erasure"
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel/wiring"
@@ -35,7 +36,7 @@ func (p *modulePart) partByResult(typeKey wiring.Key) (name string, ok bool) {
 // storageKeys lists the types that a module's constructors can take only if the module has a database.
 var storageKeys = []wiring.Key{
 	wiring.KeyOf[*storage.DB](), wiring.KeyOf[*moduledb.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox](),
-	wiring.KeyOf[*idempotency.Store](), wiring.KeyOf[*release.Store](), wiring.KeyOf[recordsDB](),
+	wiring.KeyOf[*idempotency.Store](), wiring.KeyOf[*release.Store](), wiring.KeyOf[recordsDB](), wiring.KeyOf[*erasure.Eraser](),
 }
 
 // addDatabase is the advice for a module that lacks a database.

@@ -21,6 +21,14 @@ func (d *DB) Shared() bool { return d.postgres != nil }
 // StoreID returns the ID of the module's database, a UUIDv7 that was assigned at its creation. It returns "" before Open.
 func (d *DB) StoreID() string { return d.parts.Store.CurrentIdentity().StoreID }
 
+// LeaseID returns the ID under which other nodes see that this one has the open PostgreSQL schema in use. It returns "" on SQLite.
+func (d *DB) LeaseID() string {
+	if d.postgres == nil {
+		return ""
+	}
+	return d.postgres.LeaseID()
+}
+
 // Progress describes the step that Open or Validate is running, and how far it has come. It returns "" while neither is running, and
 // may be called at any time.
 func (d *DB) Progress() string { return d.parts.Progress.String() }

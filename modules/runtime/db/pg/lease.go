@@ -22,7 +22,6 @@ import (
 )
 
 const (
-	leaseRenewInterval = presence.LeaseDuration / 3
 	// leaseCommitWindow is how long a lease renewal allows the node to begin commits, measured from the start of the renewal. It is
 	// shorter than the lease, so that the commits reach the server before the lease expires.
 	leaseCommitWindow = presence.LeaseDuration - 2*time.Second
@@ -100,7 +99,7 @@ func (l *schemaLease) renewLoop(ctx context.Context, stop <-chan struct{}) {
 		select {
 		case <-stop:
 			return
-		case <-time.After(time.Until(wake.NextTick(began, leaseRenewInterval))):
+		case <-time.After(time.Until(wake.NextTick(began, presence.RenewInterval))):
 		case waiting = <-l.renewRequests:
 		}
 		began = time.Now()
@@ -157,7 +156,7 @@ func (l *schemaLease) renew(ctx context.Context) error {
 // upsertLeaseRow inserts or updates the node's lease row. It returns the conditions that a release must meet to write to the schema.
 func (l *schemaLease) upsertLeaseRow(ctx context.Context) (requirements []migrate.Requirement, err error) {
 	var needs []byte
-	q := periodic.Query{Kind: "schema lease", Args: []any{l.id, l.node, l.schema.migrations.Release, presence.LeaseDuration.Seconds()}, Dest: &needs,
+	q := periodic.Query{Kind: presence.RenewalKind, Args: []any{l.id, l.node, l.schema.migrations.Release, presence.LeaseDuration.Seconds()}, Dest: &needs,
 		SQL: `INSERT INTO ` + l.schema.table(presence.Table) + ` (id, node, release, until)
 			SELECT $1, $2, $3, clock_timestamp() + make_interval(secs => $4) FROM ` + localCommit + `
 			ON CONFLICT (id) DO UPDATE SET until = excluded.until
@@ -170,6 +169,9 @@ func (l *schemaLease) upsertLeaseRow(ctx context.Context) (requirements []migrat
 	}
 	return requirements, cmp.Or(err, migrate.CheckFormat(requirements, l.schema.database.Where(), l.schema.module))
 }
+
+// LeaseID returns the ID of this node's lease on the schema, once the engine has started.
+func (e *Engine) LeaseID() string { return e.lease.id }
 
 // Combine implements periodic.Combiner. Like a commit, it requires a valid lease. It leaves out a schema whose name could be mistaken for
 // a parameter or the end of a string.
@@ -204,7 +206,7 @@ func (l *schemaLease) checkWritable(ctx context.Context) error {
 // checkHealth returns an error if the server does not accept this node's writes. Renewing the lease is a write, so a recent successful
 // renewal counts as healthy.
 func (l *schemaLease) checkHealth(ctx context.Context) error {
-	if isRecent(l.writableAt.Load(), leaseRenewInterval+time.Second) && !l.serverFailed.Load() {
+	if isRecent(l.writableAt.Load(), presence.RenewInterval+time.Second) && !l.serverFailed.Load() {
 		return nil
 	}
 	checkCtx, cancel := context.WithTimeout(ctx, leaseCheckTimeout)

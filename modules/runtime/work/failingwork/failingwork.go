@@ -16,6 +16,8 @@ const (
 	Runs Kind = "runs"
 	// Mails wait in the user module's queue after a failure.
 	Mails Kind = "mails"
+	// Erasures of tenants try a step again. Their name is that of the module.
+	Erasures Kind = "erasures"
 	// UndoneRuns have ended after a failure, and RefusedRuns after a refusal, since their module started.
 	UndoneRuns  Kind = "undone_runs"
 	RefusedRuns Kind = "refused_runs"

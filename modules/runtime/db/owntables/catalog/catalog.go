@@ -7,6 +7,7 @@ import (
 
 	"holon/modules/runtime/db/owntables"
 	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/erasure/records"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/replies"
@@ -15,7 +16,7 @@ import (
 
 // Components returns all components, including those that a module may not use.
 func Components() []owntables.Component {
-	return append(eventlog.Tables(), owntables.Store, release.Tables(), scheduler.Tables(), replies.Tables(), flow.Tables())
+	return append(eventlog.Tables(), owntables.Store, release.Tables(), scheduler.Tables(), replies.Tables(), flow.Tables(), records.Tables())
 }
 
 // ReservedNames returns, in order, the names that a module's table must not have. All names that begin with [owntables.Prefix] are reserved

@@ -49,6 +49,7 @@ func moduleWithEveryFeature() modules.Module {
 	return modules.New(contract.Contract{Module: "trip", Topics: []contract.AnyTopic{asked}},
 		withMigration(`CREATE TABLE trips (id text PRIMARY KEY);`),
 		withSchedule(),
+		modules.Tenant(contract.ContextValue[string]{Name: "tenant"}), modules.SharedByTenants(),
 		modules.Inbound(asked),
 		modules.On(asked, func(context.Context, string) error { return nil }),
 		modules.Flow(steps.Flow[string]{Name: "trip.book", Key: asked.Key}, func(*steps.Run, string) error { return nil }),

@@ -16,6 +16,7 @@ import (
 	"holon/modules/runtime/db/owntables"
 	"holon/modules/runtime/db/owntables/catalog"
 	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/erasure/records"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/runtime/work/flow"
 	"holon/modules/runtime/work/replies"
@@ -33,6 +34,7 @@ func owners(t *testing.T) map[string]*regexp.Regexp {
 		`modules/runtime/work/scheduler`:                  {scheduler.Tables()},
 		`modules/runtime/work/replies`:                    {replies.Tables()},
 		`modules/runtime/work/flow`:                       {flow.Tables()},
+		`modules/runtime/erasure/records`:                 {records.Tables()},
 		`modules/runtime/deploy/release`:                  {release.Tables()},
 		`modules/runtime/(db/.+|deploy/(migrate|pgcopy))`: {owntables.Store},
 	} {

@@ -21,6 +21,12 @@ const Table = "holon_nodes"
 // LeaseDuration is how long a node counts as using a PostgreSQL schema after it has last renewed its lease.
 const LeaseDuration = 12 * time.Second
 
+// A node renews its leases at each tick of RenewInterval, in one statement. RenewalKind is the periodic.Query.Kind of that statement.
+const (
+	RenewInterval = LeaseDuration / 3
+	RenewalKind   = "schema lease"
+)
+
 // LeasedPrefix precedes a node's name in the application_name of its PostgreSQL sessions. It shows that the node also registers itself
 // in the table of leases, which older releases do not. No node name begins with this prefix.
 const LeasedPrefix = "@"
@@ -79,6 +85,17 @@ func NodesOfOtherReleases(ctx context.Context, db sqlrows.Querier, table, digest
 	var name string
 	err = sqlrows.ForEach(ctx, db, query, []any{digest}, []any{&name}, func() { names = append(names, name) })
 	return names, err
+}
+
+// Lease is one run of a module on the named node.
+type Lease struct{ ID, Node string }
+
+// LiveLeases returns the leases that have not expired, in the order of their nodes. qualify is a result of ownschema.Qualifier.
+func LiveLeases(ctx context.Context, db sqlrows.Querier, qualify func(statement string) string) (leases []Lease, err error) {
+	query := qualify(`SELECT id, node FROM {` + Table + `} WHERE ` + IsLive + ` ORDER BY node`)
+	var l Lease
+	err = sqlrows.ForEach(ctx, db, query, nil, []any{&l.ID, &l.Node}, func() { leases = append(leases, l) })
+	return leases, err
 }
 
 // Transaction is a transaction whose search path begins with a module's schema.
