@@ -34,6 +34,7 @@ var accessTable = []struct {
 	{"201 201 201 201 201 201 201 201 401 401 401 403", "POST /orgs", object{"name": "New"}},
 	{"200 200 200 200 404 404 404 404 401 200 404 200", "GET /orgs/{org}", nil},
 	{"200 200 403 403 404 404 404 404 401 403 404 403", "PATCH /orgs/{org}", object{"name": "Renamed"}},
+	{"404 404 404 404 404 404 404 404 401 401 401 404", "GET /orgs/{org}/erasure", nil},
 	{"200 200 200 200 404 404 404 404 401 200 404 200", "GET /orgs/{org}/members", nil},
 	{"204 204 403 403 404 404 404 404 401 403 404 403", "PUT /orgs/{org}/members/{member}/roles", roles("clerk")},
 	{"204 204 403 403 404 404 404 404 401 403 404 403", "PUT /orgs/{org}/members/{member}/roles", roles("admin")},
@@ -55,6 +56,7 @@ var accessTable = []struct {
 	{"204 204 403 403 404 404 404 404 401 403 404 403", "DELETE /orgs/{org}/keys/{key}", nil},
 	{"403 403 200 403 404 404 404 404 401 200 404 200", "GET /orgs/{org}/visits", nil},
 	{"200 200 200 200 200 200 200 200 200 200 404 200", "GET /orgs/{org}/hours", nil},
+	{"202 403 403 403 404 404 404 404 401 403 404 403", "DELETE /orgs/{org}", nil},
 }
 
 func roles(names ...string) object { return object{"roles": append([]string{}, names...)} }
@@ -186,6 +188,7 @@ func TestMethodsReadTheRolesAgain(t *testing.T) {
 		ctx := modulestest.AsMember(t, org.Current, ada.Org, person, org.Owner, org.Admin)
 		for method, err := range map[string]error{
 			"Rename":            errorOf(s.Rename(ctx, org.RenameRequest{Name: "Mine"})),
+			"Delete":            errorOf(s.Delete(ctx, struct{}{})),
 			"SetRoles":          errorOf(s.SetRoles(ctx, org.SetRolesRequest{User: bo.User, Roles: []string{org.Admin}})),
 			"RemoveMember":      errorOf(s.RemoveMember(ctx, org.RemoveMemberRequest{User: ada.User})),
 			"TransferOwnership": errorOf(s.TransferOwnership(ctx, org.TransferRequest{User: bo.User})),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -18,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"holon/modules"
+	"holon/modules/erasure"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
 	"holon/modules/org"
@@ -33,7 +35,10 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type clinic struct {
 	*modulestest.Node
 
-	db atomic.Pointer[sql.DB] // the org module's
+	db     atomic.Pointer[sql.DB] // the org module's
+	eraser atomic.Pointer[erasure.Eraser]
+	// holdsErasure keeps an erasure from deleting the org module's rows.
+	holdsErasure atomic.Bool
 
 	mu     sync.Mutex
 	events []string
@@ -66,12 +71,20 @@ func start(t *testing.T, mode modulestest.Mode, options ...modulestest.Option) *
 	c := &clinic{}
 	orgs := orgfx.With(orgfx.Options{Roles: []string{"nurse", "clerk"}}).
 		Grant(org.ListAll, "visit").Grant(org.ListMembers, "visit").
-		With(modules.Run(func(db *sql.DB) modules.Runner {
+		With(modules.OnErase(c.holdErasure), modules.Run(func(db *sql.DB, eraser *erasure.Eraser) modules.Runner {
 			c.db.Store(db)
+			c.eraser.Store(eraser)
 			return nil
 		}))
 	c.Node = modulestest.Start(t, mode, []modules.Module{gatewayfx.Module(), userfx.Module(), orgs, c.visitModule()}, options...)
 	return c
+}
+
+func (c *clinic) holdErasure(context.Context) error {
+	if c.holdsErasure.Load() {
+		return errors.New("the test holds the erasure")
+	}
+	return nil
 }
 
 func settings(change func(*orgfx.Settings)) modulestest.Option {

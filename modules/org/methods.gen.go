@@ -106,6 +106,14 @@ var Get = contract.Method[struct{}, Org]{Name: "org.get", Idempotent: true,
 var Rename = contract.Method[RenameRequest, Org]{Name: "org.rename", Idempotent: true,
 	Callers: []contract.Caller{contract.Gateway}}
 
+// Delete describes the method org.delete. See [Service.Delete] for what it does.
+var Delete = contract.Method[struct{}, Erasure]{Name: "org.delete",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// GetErasure describes the method org.get_erasure. See [Service.GetErasure] for what it does.
+var GetErasure = contract.Method[Ref, Erasure]{Name: "org.get_erasure", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
 // ListAll describes the method org.list_all. See [Service.ListAll] for what it does.
 var ListAll = contract.Method[contract.PageRequest, contract.Page[Summary]]{Name: "org.list_all", Idempotent: true,
 	Callers: []contract.Caller{contract.Node}}
@@ -137,5 +145,7 @@ var methods = []contract.Described{
 	ListMine,
 	Get,
 	Rename,
+	Delete,
+	GetErasure,
 	ListAll,
 }

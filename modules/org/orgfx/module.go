@@ -14,6 +14,7 @@ import (
 	"holon/modules/org/internal/service"
 	"holon/modules/storage/schedule"
 	"holon/modules/user"
+	"holon/transport/contract"
 	"holon/transport/web"
 )
 
@@ -40,6 +41,10 @@ func With(o Options) modules.Module {
 		modules.TenantDirectory(org.Current, o.newDirectory),
 		modules.Job(org.InvitationWasCreated, (*service.Service).MailInvitation),
 		modules.On(user.WasDeleted, (*service.Service).ForgetAccount),
+		modules.OnErase((*service.Service).EndAccess),
+		modules.Subscribe(contract.Subscriber{Name: "org.erasures"},
+			modules.Job(org.WasDeleted, (*service.Service).AwaitErasure),
+			modules.On(org.WasDeleted, (*service.Service).PublishErasure)),
 		modules.Schedules(func(s *service.Service) []schedule.Schedule {
 			return []schedule.Schedule{{Name: "org.prune", Cron: "@daily", Run: s.Prune}}
 		}))

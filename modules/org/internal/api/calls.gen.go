@@ -57,6 +57,8 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(org.ListMine, impl.ListMine),
 		rpc.Handle(org.Get, impl.Get),
 		rpc.Handle(org.Rename, impl.Rename),
+		rpc.Handle(org.Delete, impl.Delete),
+		rpc.Handle(org.GetErasure, impl.GetErasure),
 		rpc.Handle(org.ListAll, impl.ListAll),
 	}
 }
@@ -89,6 +91,8 @@ func NewClient(link rpc.Link) org.Service {
 		callListMine:             rpc.Bind(link, org.ListMine),
 		callGet:                  rpc.Bind(link, org.Get),
 		callRename:               rpc.Bind(link, org.Rename),
+		callDelete:               rpc.Bind(link, org.Delete),
+		callGetErasure:           rpc.Bind(link, org.GetErasure),
 		callListAll:              rpc.Bind(link, org.ListAll),
 	}
 }
@@ -119,6 +123,8 @@ type generatedClient struct {
 	callListMine             func(context.Context, struct{}) (org.List[org.Org], error)
 	callGet                  func(context.Context, struct{}) (org.Org, error)
 	callRename               func(context.Context, org.RenameRequest) (org.Org, error)
+	callDelete               func(context.Context, struct{}) (org.Erasure, error)
+	callGetErasure           func(context.Context, org.Ref) (org.Erasure, error)
 	callListAll              func(context.Context, contract.PageRequest) (contract.Page[org.Summary], error)
 }
 
@@ -220,6 +226,14 @@ func (c *generatedClient) Get(ctx context.Context, r struct{}) (org.Org, error) 
 
 func (c *generatedClient) Rename(ctx context.Context, r org.RenameRequest) (org.Org, error) {
 	return c.callRename(ctx, r)
+}
+
+func (c *generatedClient) Delete(ctx context.Context, r struct{}) (org.Erasure, error) {
+	return c.callDelete(ctx, r)
+}
+
+func (c *generatedClient) GetErasure(ctx context.Context, r org.Ref) (org.Erasure, error) {
+	return c.callGetErasure(ctx, r)
 }
 
 func (c *generatedClient) ListAll(ctx context.Context, r contract.PageRequest) (contract.Page[org.Summary], error) {

@@ -37,6 +37,11 @@ func addOrgRoutes(a *web.API, s org.Service, d *directory.Directory) {
 		Tenant: org.InPath()}, s.Get)
 	web.Bind(a, web.Route{Method: http.MethodPatch, Path: "/orgs/{org}", ID: "rename-org", Summary: "Rename an organisation",
 		Tenant: org.InPath(org.Admin)}, s.Rename)
+	web.Bind(a, web.Route{Method: http.MethodDelete, Path: "/orgs/{org}", ID: "delete-org", Summary: "Delete an organisation",
+		About:  "Ends all access, and begins to erase the organisation's data in every module. That cannot be undone.",
+		Tenant: org.InPath(org.Owner), Status: http.StatusAccepted, Codes: conflict}, changingAccess(d, s.Delete))
+	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orgs/{org}/erasure", ID: "get-org-erasure", Summary: "Read the state of an erasure",
+		About: "For the person who has deleted the organisation, for 30 days.", Codes: notFound}, s.GetErasure)
 }
 
 func addMemberRoutes(a *web.API, s org.Members, d *directory.Directory) {

@@ -11,8 +11,10 @@ import (
 	"database/sql"
 	"embed"
 	"errors"
+	"strconv"
 	"time"
 
+	"holon/modules/erasure"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/user"
@@ -47,13 +49,14 @@ type Service struct {
 	db       *sql.DB
 	outbox   *events.Outbox
 	replies  *idempotency.Store
+	eraser   *erasure.Eraser
 	profiles user.Profiles
 	config   Config
 }
 
 // New returns the service.
-func New(db *sql.DB, outbox *events.Outbox, replies *idempotency.Store, profiles user.Profiles, c Config) *Service {
-	return &Service{db: db, outbox: outbox, replies: replies, profiles: profiles, config: c}
+func New(db *sql.DB, outbox *events.Outbox, replies *idempotency.Store, eraser *erasure.Eraser, profiles user.Profiles, c Config) *Service {
+	return &Service{db: db, outbox: outbox, replies: replies, eraser: eraser, profiles: profiles, config: c}
 }
 
 func (s *Service) transact(ctx context.Context, fn func(context.Context) error) error {
@@ -90,8 +93,9 @@ func (s *Service) countAction(ctx context.Context, person, noun string, limit in
 	total, err := s.count(ctx, `INSERT INTO daily_counts (person, action, day, total) VALUES ($1, $2, $3, 1)
 		ON CONFLICT (person, action, day) DO UPDATE SET total = daily_counts.total + 1 RETURNING total`, person, noun, today())
 	if err == nil && total > limit {
+		wait := time.Until(today().AddDate(0, 0, 1))
 		return status.New(status.Exhausted, "daily_limit", "you have reached the limit of %d %s a day", limit, noun).
-			With(status.DetailHint, "try again after midnight in UTC")
+			With(status.DetailHint, "try again after midnight in UTC").With(status.DetailRetryAfter, strconv.Itoa(int(wait.Seconds())+1))
 	}
 	return err
 }
