@@ -35,6 +35,14 @@ func (l lender) bySchedule() string {
 	return l.receipt("/loans/" + loans.Fee)
 }
 
+// requireErasedReplyIsRefused gives the reply to a form's key the format of an erased one, which TestErasedFormat fixes. The program cannot
+// call Forget, because release 0.6 must compile it.
+func (l lender) requireErasedReplyIsRefused(bank moduleData, key string) {
+	defer bank.db.Close()
+	bank.execute(`UPDATE SCHEMA.stored_replies SET fingerprint = 'erased', answer = 'erased', hashes = NULL WHERE key = $1`, key)
+	require.Contains(l.t, string(l.expect(422, "POST", "/forms/"+key, "").body), "idempotency_key_reused")
+}
+
 // TestKeysOfJobsDuringARoll lets release 0.6 and this one take turns on the same replies.
 func TestKeysOfJobsDuringARoll(t *testing.T) {
 	testenv.Deep(t)
@@ -94,6 +102,9 @@ func TestKeysOfJobsDuringARoll(t *testing.T) {
 				require.Equal(t, oldJob, l.byJob("old-job"))
 				require.Equal(t, newClient, l.byClient("new-client"))
 				require.Equal(t, oldFee, l.bySchedule())
+				if engine != "SQLite" {
+					l.requireErasedReplyIsRefused(openModuleData(t, "pgx", flags[1], "bank"), "old-form")
+				}
 			})
 		})
 	}
