@@ -114,7 +114,7 @@ func DeletesAccounts[E any](topic contract.Topic[E]) Option {
 	return func(m kernel.Module) kernel.Module {
 		switch {
 		case topic.Key == nil || !slices.ContainsFunc(m.Contract.Topics, isTopic):
-			return withError(m, "modules.DeletesAccounts takes a topic of the module's own contract whose Key is the account's ID, not %s", topic.Name)
+			return withError(m, "modules.DeletesAccounts takes a topic of the module whose Key is the account's ID, not %s", topic.Name)
 		case m.AccountDeletion != nil:
 			return withError(m, "modules.DeletesAccounts is given twice: keep one")
 		}

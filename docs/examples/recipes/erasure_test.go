@@ -84,7 +84,8 @@ func TestRepeatDoesNotReturnAnErasedPatient(t *testing.T) {
 	post("17").Problem(t, http.StatusConflict, "reply_erased")
 	post("18").OK(t, http.StatusOK, "id", "address")
 
-	require.Equal(t, http.StatusNoContent, n.Do(t, modulestest.Request{Method: http.MethodDelete, Path: "/users/" + nurse, Token: token}).Status)
+	deleted := n.Do(t, modulestest.Request{Method: http.MethodDelete, Path: "/users/" + nurse, Token: token})
+	require.Equal(t, http.StatusNoContent, deleted.Status)
 	n.AwaitEvents(t)
 	var replies int
 	require.NoError(t, s.db.QueryRowContext(t.Context(), `SELECT count(*) FROM stored_replies WHERE answer LIKE '%Elm%'`).Scan(&replies))

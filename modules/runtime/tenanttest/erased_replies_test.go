@@ -231,7 +231,9 @@ func TestForgetInTheFunctionOfDo(t *testing.T) {
 	withEachReplyTable(t, func(t *testing.T, w *ward, _ *people) {
 		ctx := asUserOf(t, "nurse", "a")
 		do := func(a admission, change func(context.Context) error) {
-			_, _, err := idempotency.Do(ctx, w.replies, "ward.admit", a.Once, func(ctx context.Context) (string, error) { return a.Name, change(ctx) })
+			_, _, err := idempotency.Do(ctx, w.replies, "ward.admit", a.Once, func(ctx context.Context) (string, error) {
+				return a.Name, change(ctx)
+			})
 			require.NoError(t, err)
 		}
 		renamed := newAdmission("rename", "Ada")

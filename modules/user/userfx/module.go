@@ -66,12 +66,12 @@ func With(o Options) modules.Module {
 }
 
 // addRoutes shows the order totals of accounts only in a program with the example shop.
-func addRoutes(a *web.API, program kernel.Placement, service user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles,
-	links user.Links, checker user.LinkChecker, support user.Support, devices user.Devices, owners org.Owners,
+func addRoutes(a *web.API, program kernel.Placement, service user.Service, sessions user.Sessions, passwords user.Passwords,
+	roles user.Roles, links user.Links, checker user.LinkChecker, support user.Support, devices user.Devices, owners org.Owners,
 ) {
 	clients := api.Clients{
-		Service: service, Sessions: sessions, Passwords: passwords, Roles: roles, Links: links, LinkChecker: checker, Support: support, Devices: devices,
-		Owners: owners,
+		Service: service, Sessions: sessions, Passwords: passwords, Roles: roles,
+		Links: links, LinkChecker: checker, Support: support, Devices: devices, Owners: owners,
 	}
 	if kernel.IsPublished(program.All, order.WasCreated) {
 		api.AddRoutesWithOrders(a, clients)

@@ -59,14 +59,14 @@ func TestIdempotencyKey(t *testing.T) {
 				}
 			}
 		})
-		t.Run("replayed though the account is gone", func(t *testing.T) {
+		t.Run("replayed until the account is gone", func(t *testing.T) {
+			replayed(t, first, post(t, n, "/orders", token, "k", bookJSON))
 			gone := n.Do(t, modulestest.Request{Method: http.MethodDelete, Path: "/users/" + ada, Token: token})
 			require.Equal(t, http.StatusNoContent, gone.Status)
 			n.AwaitEvents(t)
-			replayed(t, first, post(t, n, "/orders", token, "k", bookJSON))
 			post(t, n, "/orders", token, "new", bookJSON).Problem(t, http.StatusNotFound, "user_not_found")
 			n.Withdraw("user")
-			replayed(t, first, post(t, n, "/orders", token, "k", bookJSON))
+			post(t, n, "/orders", token, "k", bookJSON).Problem(t, http.StatusConflict, "reply_erased")
 		})
 	})
 }

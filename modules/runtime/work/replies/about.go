@@ -109,10 +109,11 @@ func (s *Store) putTags(ctx context.Context, tags *tagList, operation string, re
 		return err
 	}
 	_, tenant := tenancy.Split(tags.subject)
+	db := moduledb.SQL(s.db)
 	slices.Sort(tags.about)
 	for _, about := range slices.Compact(tags.about) {
 		subject := tenant.Key(tagSubject(about))
-		err := storage.ExecOne(ctx, moduledb.SQL(s.db), nil, s.forTable(putTagSQL), subject, operation, digest(encoded), encoded, createdAt.UnixMicro())
+		err := storage.ExecOne(ctx, db, nil, s.forTable(putTagSQL), subject, operation, digest(encoded), encoded, createdAt.UnixMicro())
 		if err != nil {
 			return err
 		}

@@ -148,7 +148,7 @@ func newStore(db *moduledb.DB, table string, hasHashes bool, log *slog.Logger) *
 var errDuplicateKey = status.New(status.Unavailable, "", "another request with this Idempotency-Key is being rolled back; try again").
 	With(status.DetailRetryAfter, "1")
 
-// put stores a reply with its claims and tags, in the transaction of ctx. The transaction fails with errDuplicateKey if the key has a reply.
+// put stores a reply with its claims and tags. The transaction of ctx fails with errDuplicateKey if the key has a reply.
 func (s *Store) put(ctx context.Context, subject, operation string, once contract.Once, reply any, tags *tagList) error {
 	r := s.requestOf(ctx, once)
 	subject, err := s.freeSubject(ctx, r, subject, operation, once.Key)
