@@ -199,7 +199,11 @@ func (e *Engine) newWriter(ctx context.Context) (*writer, error) {
 	// Switch from the settings for migrations to the settings for normal writes. Foreign keys are now always enforced. Migrations keep
 	// temporary data in files, because they may sort more than fits into memory. Normal writes keep it in memory, or SQLite would
 	// create a file for the savepoints of every large batch.
-	for _, pragma := range []string{"foreign_keys = ON", "temp_store = MEMORY", e.writerCache.Pragma(), "wal_autocheckpoint = " + strconv.Itoa(checkpointPages)} {
+	pragmas := []string{"foreign_keys = ON", "temp_store = MEMORY", e.writerCache.Pragma(), "wal_autocheckpoint = " + strconv.Itoa(checkpointPages)}
+	if e.parts.Config.Tenant != "" { // an erasure cannot find the rows that were deleted or changed before it, so they must leave no bytes
+		pragmas = append(pragmas, "secure_delete = ON")
+	}
+	for _, pragma := range pragmas {
 		if _, err := conn.ExecContext(ctx, "PRAGMA "+pragma); err != nil {
 			return nil, fmt.Errorf("set up the writer's connection: PRAGMA %s: %w", pragma, err)
 		}

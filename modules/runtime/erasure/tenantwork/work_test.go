@@ -6,17 +6,22 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/modulestest"
 	"holon/modules/runtime/erasure/tenantwork"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/transport/contract"
@@ -65,6 +70,68 @@ func TestDeleteLeavesNothingOfTheTenant(t *testing.T) {
 		require.Equal(t, map[string]int{"paused " + kept: 1, "shipped " + kept: 1, "schedule " + kept: 1}, p.takeEffects())
 		require.Empty(t, p.rowsWith(t, gone, &p.source, &p.sink))
 		require.Empty(t, p.warnings())
+	})
+}
+
+func TestDeleteFromAFile(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	p := newProgram().start(t, modulestest.InProcess, modulestest.Dir(dir))
+	for _, id := range []string{kept, gone} {
+		_, _, err := p.order(as(t, id), id)
+		require.NoError(t, err)
+		p.Advance(t, time.Second)
+	}
+	_, err := p.Events().Drop(t.Context(), model.Filter{State: model.Parked})
+	require.NoError(t, err)
+	p.Restart(t, "source") // a start indexes the keys of the events
+	count := func(table string) int { return len(queryRows(t, p.source.db, `SELECT 1 FROM `+table)) }
+	require.Eventually(t, func() bool { return count("holon_event_keys") == count("events") }, time.Minute, 10*time.Millisecond)
+	last, err := eventlog.LastEventID(t.Context(), p.source.db)
+	require.NoError(t, err)
+	require.Equal(t, 2, count("dropped"))
+
+	p.source.erase(t, gone)
+	p.sink.erase(t, gone)
+	require.Equal(t, 1, count("dropped"))
+	require.Equal(t, count("events"), count("holon_event_keys"))
+	require.Zero(t, count("events WHERE id = '"+last+"'"))
+	stillLast, err := eventlog.LastEventID(t.Context(), p.source.db)
+	require.NoError(t, err)
+	require.Equal(t, last, stillLast)
+
+	p.Restart(t, "source")
+	require.Equal(t, []string{last}, queryRows(t, p.source.db, `SELECT max(after) FROM resumed`), "new IDs continue after this one")
+	p.Stop()
+	for _, name := range []string{"source.db", "sink.db"} {
+		file, err := os.ReadFile(filepath.Join(dir, name))
+		require.NoError(t, err)
+		require.Contains(t, string(file), kept)
+		require.Zero(t, strings.Count(string(file), gone), "the free space of %s", name)
+	}
+}
+
+func TestDeleteFromTheModulesOwnTableOfReplies(t *testing.T) {
+	onBothEngines(t, func(t *testing.T, mode modulestest.Mode) {
+		const up = `-- +goose Up
+CREATE TABLE answers (subject text NOT NULL, operation text NOT NULL, key text NOT NULL, fingerprint bytea NOT NULL, answer text NOT NULL,
+	created_at bigint NOT NULL, PRIMARY KEY (subject, operation, key));
+`
+		var m module
+		var replies *idempotency.Store
+		modulestest.Start(t, mode, []modules.Module{modules.New(contract.Contract{Module: "source", Major: 1},
+			modules.Tenant(tenant), modules.Database(fstest.MapFS{"1_answers.sql": {Data: []byte(up)}}), modules.SharedTables("answers"),
+			modules.ReplyTable("answers"), fx.Populate(&m.work, &m.db, &replies))})
+		for _, id := range []string{gone, kept} {
+			_, _, err := idempotency.Do(as(t, id), replies, "source.order", contract.Once{Key: "k"}, func(context.Context) (string, error) {
+				return id, nil
+			})
+			require.NoError(t, err)
+		}
+		m.erase(t, gone)
+		left := queryRows(t, m.db, `SELECT answer FROM answers`)
+		require.Len(t, left, 1)
+		require.Contains(t, left[0], kept)
 	})
 }
 

@@ -91,6 +91,16 @@ func TestCursorFindsTheEventsOfWrongClocks(t *testing.T) {
 	}
 }
 
+func TestCursorFindsAnEventThatTakesThePlaceOfAnErasedOne(t *testing.T) {
+	f := startFollower(t)
+	db := connect(t, f.address)
+	erased := db.insertEventOfAge(-time.Hour) // so that the floor does not pass it
+	f.requireNew(erased)
+	inSameBucket := erased[:len(erased)-12] + "000000000000"
+	db.exec(`UPDATE "order".events SET id = '` + inSameBucket + `'`)
+	f.requireNew(inSameBucket)
+}
+
 func TestCursorReportsARestore(t *testing.T) {
 	f := startFollower(t)
 	db := connect(t, f.address)

@@ -11,6 +11,7 @@ import (
 
 	"holon/modules/runtime/work/failingwork"
 	"holon/transport/runtime/tenancy"
+	"holon/transport/runtime/tenancy/closedtenants"
 	"holon/transport/runtime/wake"
 )
 
@@ -133,7 +134,7 @@ func (c *failingCounter) beginCount(now time.Time) bool {
 // FailingWork implements failingwork.Reporter. The runs are counted in the background, and only after a call. So the first result after
 // a long pause is outdated, unless [Admin.CountFailing] comes before it.
 func (u *Upkeep) FailingWork() []failingwork.Work {
-	return slices.Concat(u.failing.lastCount(), u.store.reporter.undoneRuns.list())
+	return slices.Concat(u.failing.lastCount(), u.store.reporter.undoneRuns.list(u.store.p.DB.ClosedTenants()))
 }
 
 // CountFailing brings the counts of failing runs up to date, unless they are only some seconds old.
@@ -148,7 +149,13 @@ type undoneRuns struct {
 	module string
 
 	mu     sync.Mutex
-	counts []failingwork.Work
+	counts []undoneCount
+}
+
+// undoneCount has the reason of the last run that it counts. lastKey is that run's stored key.
+type undoneCount struct {
+	failingwork.Work
+	lastKey string
 }
 
 // add counts a run that was just undone. label is from classifyReason.
@@ -162,15 +169,22 @@ func (u *undoneRuns) add(flow, label string, r *record) {
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if i := slices.IndexFunc(u.counts, func(o failingwork.Work) bool { return o.Kind == w.Kind && o.Name == flow }); i >= 0 {
+	if i := slices.IndexFunc(u.counts, func(o undoneCount) bool { return o.Kind == w.Kind && o.Name == flow }); i >= 0 {
 		w.Count += u.counts[i].Count
 		u.counts = slices.Delete(u.counts, i, i+1)
 	}
-	u.counts = append(u.counts, w)
+	u.counts = append(u.counts, undoneCount{w, r.key})
 }
 
-func (u *undoneRuns) list() []failingwork.Work {
+// list returns the counts, without the reasons of closed tenants.
+func (u *undoneRuns) list(closed *closedtenants.Set) (all []failingwork.Work) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return slices.Clone(u.counts)
+	for _, c := range u.counts {
+		if closed.OwnsKey(c.lastKey) {
+			c.Reason = "its tenant was erased"
+		}
+		all = append(all, c.Work)
+	}
+	return all
 }
