@@ -9,7 +9,7 @@ import (
 // Erasure says what the erasure of a tenant does with a table. It has no default: it is [HoldsNoTenant], [ErasedWithParent], or has all
 // its fields. Package tenantwork reads such a table once, in the order of its key, and runs the statements on the tenant's rows in batches.
 type Erasure struct {
-	// PrimaryKey lists the columns of the table's primary key, in their order.
+	// PrimaryKey lists the columns of the table's primary key, in their order. If there are several, all must be text.
 	PrimaryKey []string
 	// Columns are SQL expressions. IsOf gets their values as text, and reports whether the row is the tenant's.
 	Columns []string

@@ -79,7 +79,7 @@ func (e tableEraser) findRows(ctx context.Context, table string, rule *owntables
 	key := strings.Join(rule.PrimaryKey, ", ")
 	condition := "true"
 	if after != nil {
-		condition = fmt.Sprintf("(%s) > (?%s)", key, strings.Repeat(", ?", len(after)-1))
+		condition = fmt.Sprintf("(%s) > (%s)", key, listOf("?", len(after)))
 	}
 	query := fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s ORDER BY %[1]s LIMIT %[5]d",
 		key, strings.Join(rule.Columns, ", "), table, condition, rowsPerRead)
@@ -112,8 +112,7 @@ func pointersTo[T any](values []T) (pointers []any) {
 
 // eraseRows runs the statements on some rows, in one transaction.
 func (e tableEraser) eraseRows(ctx context.Context, rule *owntables.Erasure, rows []primaryKey) error {
-	oneRow := "(" + strings.Join(rule.PrimaryKey, " = ? AND ") + " = ?)"
-	condition := "(" + oneRow + strings.Repeat(" OR "+oneRow, rowsPerWrite-1) + ")"
+	condition := selectRows(rule.PrimaryKey)
 	var args []any
 	for i := range rowsPerWrite { // a short batch repeats its rows, so that each statement is prepared only once
 		args = append(args, rows[i%len(rows)]...)
@@ -131,3 +130,14 @@ func (e tableEraser) eraseRows(ctx context.Context, rule *owntables.Erasure, row
 		return nil
 	})
 }
+
+// selectRows returns a condition that takes the primary keys of rowsPerWrite rows. PostgreSQL takes the parameters in VALUES for text.
+func selectRows(columns []string) string {
+	if len(columns) == 1 {
+		return fmt.Sprintf("%s IN (%s)", columns[0], listOf("?", rowsPerWrite))
+	}
+	row := "(" + listOf("?", len(columns)) + ")"
+	return fmt.Sprintf("(%s) IN (SELECT * FROM (VALUES %s) AS selected)", strings.Join(columns, ", "), listOf(row, rowsPerWrite))
+}
+
+func listOf(item string, count int) string { return item + strings.Repeat(", "+item, count-1) }
