@@ -199,7 +199,9 @@ func (e *Engine) newWriter(ctx context.Context) (*writer, error) {
 	// Switch from the settings for migrations to the settings for normal writes. Foreign keys are now always enforced. Migrations keep
 	// temporary data in files, because they may sort more than fits into memory. Normal writes keep it in memory, or SQLite would
 	// create a file for the savepoints of every large batch.
-	pragmas := []string{"foreign_keys = ON", "temp_store = MEMORY", e.writerCache.Pragma(), "wal_autocheckpoint = " + strconv.Itoa(checkpointPages)}
+	pragmas := []string{
+		"foreign_keys = ON", "temp_store = MEMORY", e.writerCache.Pragma(), "wal_autocheckpoint = " + strconv.Itoa(checkpointPages),
+	}
 	if e.parts.Config.Tenant != "" { // an erasure cannot find the rows that were deleted or changed before it, so they must leave no bytes
 		pragmas = append(pragmas, "secure_delete = ON")
 	}

@@ -76,7 +76,8 @@ func (m *module) declare(name string, topics []contract.AnyTopic, parts ...any) 
 			w.Close(id)
 		}
 	})
-	return modules.New(contract.Contract{Module: name, Major: 1, Topics: topics}, append(parts, modules.Database(fstest.MapFS{}), remember)...)
+	parts = append(parts, modules.Database(fstest.MapFS{}), remember)
+	return modules.New(contract.Contract{Module: name, Major: 1, Topics: topics}, parts...)
 }
 
 func (m *module) close(id string) {
@@ -151,7 +152,8 @@ func (p *program) start(t *testing.T, mode modulestest.Mode, options ...modulest
 
 // warnings returns the warnings and errors since the last start, except the one that the tests' PostgreSQL server always causes.
 func (p *program) warnings() []string {
-	return slices.DeleteFunc(slices.Collect(strings.Lines(p.log.String())), func(line string) bool { return strings.Contains(line, "fsync=off") })
+	lines := slices.Collect(strings.Lines(p.log.String()))
+	return slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(line, "fsync=off") })
 }
 
 func (p *program) modules() []modules.Module {
@@ -169,8 +171,8 @@ func (p *program) modules() []modules.Module {
 		modules.Inbound(paid), modules.Flow(collect, p.collect, modules.Signal(paid, keyOf)),
 		modules.ProvideState(func() events.StateProvider { return provideState }))
 	sink := p.sink.declare("sink", nil, modules.SharedCommits(), modules.Feed(sent), fx.Populate(&p.feed),
-		modules.Subscribe(contract.Subscriber{Name: "sink.copies", Replayable: true, Forgets: true}, modules.On(sent, p.handle("sent")), forget),
-		modules.Subscribe(contract.Subscriber{Name: "sink.names", Replayable: true, Forgets: true}, modules.On(named, p.handle("named")), forget),
+		modules.Subscribe(forgetting("sink.copies"), modules.On(sent, p.handle("sent")), forget),
+		modules.Subscribe(forgetting("sink.names"), modules.On(named, p.handle("named")), forget),
 		modules.On(due, p.handle("due")), modules.On(staged, p.handle("staged")), modules.On(forAll, p.handle("for all")),
 		modules.Job(refused, p.refuse), modules.OnParked(refused, p.handle("parked")), modules.Job(paused, p.pause))
 	if p.declaration != nil {
@@ -180,6 +182,10 @@ func (p *program) modules() []modules.Module {
 	shared := p.shared.declare("shared", []contract.AnyTopic{named, forAll}, modules.SharedByTenants(),
 		modules.ProvideState(func() events.StateProvider { return provideState }))
 	return []modules.Module{source, p.stage.declare("stage", []contract.AnyTopic{staged}), shared, sink}
+}
+
+func forgetting(name string) contract.Subscriber {
+	return contract.Subscriber{Name: name, Replayable: true, Forgets: true}
 }
 
 func (p *program) schedules() []schedule.Schedule {

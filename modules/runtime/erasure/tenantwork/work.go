@@ -1,6 +1,6 @@
 // Package tenantwork erases a tenant from holon's own records in one running module: its events, timers, runs, stored replies and the rest.
-// It acts on one node, and remembers nothing across starts. Its caller closes the tenant on every replica, waits there until it is idle, and
-// then deletes.
+// It acts on one node, and remembers nothing across starts. Its caller closes the tenant on every replica, waits there until it is idle,
+// and then deletes.
 //
 // Each component refuses or drops the work of a closed tenant by itself; see package closedtenants. Each table declares how it is erased;
 // see owntables.Erasure.

@@ -42,7 +42,9 @@ func TestDeleteLeavesNothingOfTheTenant(t *testing.T) {
 			p.Advance(t, time.Second)
 		}
 		p.takeEffects()
-		want := []string{"deliveries", "events", "holon_claims", "holon_flow_runs", "holon_flow_runs_pages", "inbox", "stored_replies", "timers"}
+		want := []string{
+			"deliveries", "events", "holon_claims", "holon_flow_runs", "holon_flow_runs_pages", "inbox", "stored_replies", "timers",
+		}
 		require.Equal(t, want, tablesOf(p.rowsWith(t, gone, &p.source, &p.sink)))
 		rowsOfOther := p.rowsWith(t, kept, &p.source, &p.sink)
 
@@ -371,7 +373,8 @@ func TestWorkFromBeforeTheDeclaration(t *testing.T) {
 		p.declaration = nil
 		p.start(t, mode, dir)
 		for id, ctx := range map[string]context.Context{gone: as(t, gone), kept: as(t, kept), first: t.Context()} {
-			_, _, err := idempotency.Do(ctx, p.replies, "source.send", contract.Once{Key: id[:1]}, func(ctx context.Context) (string, error) {
+			once := contract.Once{Key: id[:1]}
+			_, _, err := idempotency.Do(ctx, p.replies, "source.send", once, func(ctx context.Context) (string, error) {
 				return id, p.source.outbox.Publish(ctx, sent.Fact(note{"1001", id}))
 			})
 			require.NoError(t, err)

@@ -35,7 +35,8 @@ const (
 // from a running job counts as a crash. The column holder ends with the job's tenant, as a stored key does, so that an erasure finds it.
 func upsertClaimsSQL(rows, until, mayTake string) string {
 	return `INSERT INTO {holon_claims} AS c (event, subscriber, replay, holder, until, attempt, failure)
-		SELECT event, subscriber, replay, $2 || tenant, ` + until + `, attempt, failure FROM ` + rows + ` WHERE true ORDER BY event, subscriber
+		SELECT event, subscriber, replay, $2 || tenant, ` + until + `, attempt, failure FROM ` + rows + `
+		WHERE true ORDER BY event, subscriber
 		ON CONFLICT (event, subscriber, replay) DO UPDATE SET holder = excluded.holder, until = excluded.until,
 			attempt = CASE WHEN c.holder = excluded.holder THEN excluded.attempt ELSE 0 END,
 			crashes = c.crashes + CASE WHEN c.holder <> excluded.holder AND c.attempt > 0 THEN 1 ELSE 0 END,
@@ -48,7 +49,8 @@ var (
 	upsertClaims = logSQL.addPerEngine(upsertClaimsSQL(claimRowsSQLite, sqliteNow+` + lease`, `true`),
 		upsertClaimsSQL(claimRowsPostgres, `now() + lease * interval '1 second'`, `c.holder = excluded.holder OR c.until < now()`))
 	deleteClaims = logSQL.addPerEngine(
-		`DELETE FROM {holon_claims} WHERE (event, subscriber, replay) IN (SELECT event, subscriber, replay FROM `+claimRowsSQLite+`) AND `+isHeld,
+		`DELETE FROM {holon_claims} WHERE (event, subscriber, replay) IN (SELECT event, subscriber, replay FROM `+claimRowsSQLite+`)
+			AND `+isHeld,
 		`DELETE FROM {holon_claims} WHERE ctid = ANY (ARRAY(SELECT (SELECT ctid FROM {holon_claims} WHERE `+isClaimRow+`) FROM `+claimRowsPostgres+`))
 			AND `+isHeld)
 	selectHandledClaims = logSQL.addPerEngine(`SELECT event, subscriber, replay FROM `+claimRowsSQLite+` WHERE `+hasReceipt,

@@ -8,6 +8,9 @@ const defaultTable = "stored_replies"
 // Tables declares the table of replies for the rest of holon.
 func Tables() owntables.Component {
 	return owntables.Component{Migrations: defaultTable, Tables: []owntables.Table{
-		{Name: defaultTable, Engines: owntables.Both, Copy: owntables.CopyRows, KeyColumns: []string{"subject", "key"}, Erase: tenantErasure},
+		{
+			Name: defaultTable, Engines: owntables.Both, Copy: owntables.CopyRows, Erase: tenantErasure,
+			KeyColumns: []string{"subject", "key"},
+		},
 	}}
 }

@@ -17,8 +17,8 @@ func (h *subscriberHandler) isClosed(ctx context.Context, e *model.Event) bool {
 
 // drop accepts an event of a closed tenant without handling it.
 //
-// A subscriber with modules.Forget gets a receipt without the event's key. Otherwise a publisher that keeps the event would find it missing,
-// and conclude that the subscriber was restored.
+// A subscriber with modules.Forget gets a receipt without the event's key. Otherwise a publisher that keeps the event would find it
+// missing, and conclude that the subscriber was restored.
 func (h *subscriberHandler) drop(ctx context.Context, e *model.Event, replay string) error {
 	if h.forget == nil {
 		return nil
