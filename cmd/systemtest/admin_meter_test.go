@@ -185,12 +185,13 @@ func prepareHolonRequests(p *apiClient) func() {
 
 func prepareGrantsRequests(p *apiClient) func() {
 	p.register("ada@example.com")
+	applications := "/orgs/" + p.foundForGrants() + "/applications"
 	const proposal = `{"title":"Choir","summary":"","fund_id":1,"cents":100}`
 	return func() {
-		p.expect(201, "POST", "/applications", proposal)
-		p.expect(200, "PUT", "/applications/1", proposal)
-		p.expect(200, "GET", "/applications/1", "")
-		p.expect(200, "GET", "/applications/1/documents", "")
-		p.expect(200, "GET", "/applications?search=choir", "")
+		p.expect(201, "POST", applications, proposal)
+		p.expect(200, "PUT", applications+"/1", proposal)
+		p.expect(200, "GET", applications+"/1", "")
+		p.expect(200, "GET", applications+"/1/documents", "")
+		p.expect(200, "GET", applications+"?search=choir", "")
 	}
 }

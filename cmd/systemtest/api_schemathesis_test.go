@@ -70,14 +70,15 @@ func TestSchemathesisOnBuiltInModules(t *testing.T) {
 	})
 }
 
-// grantsConfig gives Schemathesis IDs that exist. Its argument is the ID of a document.
+// grantsConfig gives Schemathesis IDs that exist. Its arguments are the IDs of a foundation and of a document.
 const grantsConfig = `
+parameters."path.org" = %q
 dictionaries.rows.values = [1, 2, 3]
 dictionaries.documents.values = [%q]
 dictionaries.amounts.values = [0, 100]
 
 [[operations]]
-include-path-regex = '^/(applications|funds)'
+include-path-regex = '/(applications|funds)'
 parameters."path.id" = {dictionary = "rows", probability = 0.8}
 parameters."body.fund_id" = {dictionary = "rows", probability = 0.8}
 parameters."body.granted_cents" = {dictionary = "amounts", probability = 0.8}
@@ -106,12 +107,14 @@ func TestSchemathesisOnGrants(t *testing.T) {
 
 	eachEngineAndUser(t, program, "staff", func(t *testing.T, run schemathesisRun, user string) {
 		signUpApplicant := sync.OnceValues(signUpWith(program, run.node))
-		signUpStaff := signUpWith(program, run.node, "user", "roles", "--add", "north:reviewer", "--add", "north:officer")
-		run.config = fmt.Sprintf(grantsConfig, addApplications(t, run.node, signUpApplicant, signUpStaff))
+		owner := newClientWith(t, run.node, signUpWith(program, run.node))
+		foundation := owner.foundForGrants()
+		signUpStaff := signUpWith(program, run.node, "org", "add", foundation, "--role", "reviewer", "--role", "admin")
+		run.config = fmt.Sprintf(grantsConfig, foundation, addApplications(t, foundation, newClientWith(t, run.node, signUpApplicant), owner))
 		want := []string{"create-application", "list-applications", "get-application", "list-documents", "list-funds"}
 		run.signUp = signUpApplicant
 		if user == "staff" {
-			want = append(want, "add-fund", "export-payouts", "list-reviews", "add-review")
+			want = append(want, "add-fund", "export-payouts", "list-reviews", "add-review", "list-members", "list-invitations")
 			run.signUp = signUpStaff
 		} else {
 			want = append(want, "edit-application", "submit-application", "remove-document")
@@ -128,26 +131,29 @@ func buildGrants(t *testing.T) nodetest.Program {
 	return nodetest.Build(t, "docs/examples/grants", "GOWORK="+workspace)
 }
 
-// addApplications adds a submitted application, a reviewed one, and a draft with a document. It returns the document's ID.
-func addApplications(t *testing.T, node *process, signUpApplicant, signUpStaff func() (string, error)) (documentID string) {
+func newClientWith(t *testing.T, node *process, signUp func() (string, error)) *apiClient {
 	t.Helper()
-	newClient := func(signUp func() (string, error)) *apiClient {
-		token, err := signUp()
-		require.NoError(t, err)
-		return &apiClient{t: t, url: node.URL, token: token}
-	}
-	applicant := newClient(signUpApplicant)
+	token, err := signUp()
+	require.NoError(t, err)
+	return &apiClient{t: t, url: node.URL, token: token}
+}
+
+// addApplications adds a submitted application, a reviewed one, and a draft with a document. It returns the document's ID.
+func addApplications(t *testing.T, foundation string, applicant, reviewer *apiClient) (documentID string) {
+	t.Helper()
+	applications := "/orgs/" + foundation + "/applications"
 	for range 3 {
-		applicant.expect(201, "POST", "/applications", `{"title":"Mural","summary":"A wall","fund_id":1,"cents":5000}`)
+		applicant.expect(201, "POST", applications, `{"title":"Mural","summary":"A wall","fund_id":1,"cents":5000}`)
 	}
-	applicant.expect(200, "POST", "/applications/1/submission", "")
-	applicant.expect(200, "POST", "/applications/2/submission", "")
-	newClient(signUpStaff).expect(201, "POST", "/applications/2/reviews", `{"score":4,"comment":"Good"}`)
+	applicant.expect(200, "POST", applications+"/1/submission", "")
+	applicant.expect(200, "POST", applications+"/2/submission", "")
+	reviewer.expect(201, "POST", applications+"/2/reviews", `{"score":4,"comment":"Good"}`)
 	require.Eventually(t, func() bool {
-		response, err := applicant.send("GET", "/applications/2", "")
+		response, err := applicant.send("GET", applications+"/2", "")
 		return err == nil && strings.Contains(string(response.body), `"reviewed"`)
 	}, time.Minute, 10*time.Millisecond)
-	return applicant.expect(201, "POST", "/files/?application=3&name=plan.pdf", "%PDF-1.7", "Content-Type", "application/pdf").field(t, "id")
+	upload := "/files/" + foundation + "/?application=3&name=plan.pdf"
+	return applicant.expect(201, "POST", upload, "%PDF-1.7", "Content-Type", "application/pdf").field(t, "id")
 }
 
 // eachEngineAndUser runs a test on SQLite and PostgreSQL, for a plain and a privileged user, each time with a new node. Those runs are

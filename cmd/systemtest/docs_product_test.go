@@ -41,5 +41,5 @@ func TestProductGuide(t *testing.T) {
 	client := &apiClient{t: t, url: startBinary(t, filepath.Join(grants, "grants"), t.TempDir()).URL}
 	require.Contains(t, string(client.expect(200, "GET", "/", "").body), "Apply for a grant")
 	require.Contains(t, string(client.expect(200, "GET", "/static/session.js", "").body), "EventSource")
-	client.expect(401, "GET", "/applications", "")
+	client.expect(401, "GET", "/orgs", "")
 }

@@ -94,7 +94,7 @@ var grantsTableChanges = []grantsChange{
 	{name: "disable the policy", onlyOn: grantsOnPostgres, unsafe: "budget:policies budget:row_security", isRefused: true,
 		migrations: inBudget("ALTER TABLE pledges DISABLE ROW LEVEL SECURITY;")},
 	{name: "add a foundation's table without a policy", unsafe: "budget:policies", isRefused: true,
-		migrations: inBudget("CREATE TABLE patrons (foundation text NOT NULL, name text NOT NULL);")},
+		migrations: inBudget("CREATE TABLE patrons (org uuid NOT NULL, name text NOT NULL);")},
 
 	{name: "squash the migrations", squashesBudget: true, unsafe: "budget:00001_funds.sql", isRefused: true},
 	{name: "reuse a number after squashing", squashesBudget: true,

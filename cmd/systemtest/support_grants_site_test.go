@@ -45,6 +45,8 @@ type grantsSite struct {
 	node    *nodetest.Node
 	release grantsRelease
 
+	// foundation is the ID of the organisation in which all work is done.
+	foundation       string
 	applicant, staff apiClient
 	// draftReply is the first reply to the request that the applicant repeats.
 	draftReply string
@@ -186,7 +188,7 @@ func (g *grantsSite) requireRows() {
 	if g.engine == grantsOnPostgres {
 		const isForced = `SELECT relrowsecurity AND relforcerowsecurity FROM pg_class WHERE oid = 'budget.pledges'::regclass`
 		require.True(g.t, queryValue[bool](g.t, db, isForced), "the policy is no longer forced")
-		require.Equal(g.t, 4, queryValue[int](g.t, db, `SELECT count(*) FROM public.fund_names`), "the rows of the view")
+		require.Equal(g.t, 1, queryValue[int](g.t, db, `SELECT count(*) FROM public.fund_names`), "the rows of the view")
 	}
 }
 

@@ -30,17 +30,16 @@ const (
 
 const grantsProposal = `{"title":"Mural","summary":"A wall","fund_id":1,"cents":5000}`
 
-// leaveWork begins an outage, and leaves every kind of stored work waiting. All of it belongs to the foundation north, and has the context
+// leaveWork begins an outage, and leaves every kind of stored work waiting. All of it belongs to one foundation, and has the context
 // value "office".
 func (g *grantsSite) leaveWork() {
 	writeWithFolders(g.t, g.path("outage"), "")
 	g.applicant.register("ada@example.com")
 	g.staff.register("olga@example.com")
-	g.node.RunCommand("user", "roles", "olga@example.com", "--add", "north:reviewer", "--add", "north:officer")
-	g.staff.signIn("olga@example.com")
+	g.foundation = g.staff.foundForGrants()
 
 	for _, id := range []string{approvedApplication, submittedApplication} {
-		g.applicant.expect(201, "POST", "/applications", grantsProposal)
+		g.applicant.expect(201, "POST", g.route("/applications"), grantsProposal)
 		g.submit(id)
 	}
 	g.review(approvedApplication)
@@ -100,7 +99,7 @@ func (g *grantsSite) requireEffects() {
 	}
 	slices.Sort(want)
 	require.Equal(g.t, want, g.effects(), "the effects")
-	payouts := string(g.staff.expect(200, "GET", "/funds/1/payouts.csv", "").body)
+	payouts := string(g.staff.expect(200, "GET", g.route("/funds/1/payouts.csv"), "").body)
 	require.Equal(g.t, 3, strings.Count(payouts, ",4000,"), "the payouts:\n%s", payouts)
 }
 
@@ -112,27 +111,29 @@ func (g *grantsSite) effects() []string {
 	return slices.Sorted(strings.SplitSeq(lines, "\n"))
 }
 
+func (g *grantsSite) route(path string) string { return "/orgs/" + g.foundation + path }
+
 func (g *grantsSite) createDraft(code int, proposal string) apiResponse {
-	return g.applicant.expect(code, "POST", "/applications", proposal, "Idempotency-Key", "the-draft")
+	return g.applicant.expect(code, "POST", g.route("/applications"), proposal, "Idempotency-Key", "the-draft")
 }
 
 func (g *grantsSite) submit(id string) {
-	g.applicant.expect(200, "POST", "/applications/"+id+"/submission", "")
+	g.applicant.expect(200, "POST", g.route("/applications/"+id+"/submission"), "")
 }
 
 func (g *grantsSite) review(id string) {
-	g.staff.expect(201, "POST", "/applications/"+id+"/reviews", `{"score":4,"comment":"Good"}`)
+	g.staff.expect(201, "POST", g.route("/applications/"+id+"/reviews"), `{"score":4,"comment":"Good"}`)
 }
 
 func (g *grantsSite) approve(id string) {
 	g.awaitStatus(id, "reviewed")
-	g.staff.expect(200, "POST", "/applications/"+id+"/decision", `{"granted_cents":4000}`)
+	g.staff.expect(200, "POST", g.route("/applications/"+id+"/decision"), `{"granted_cents":4000}`)
 }
 
 // sendReference sends a review of the draft to the inlet, always with the same message ID.
 func (g *grantsSite) sendReference() {
 	const id = "reference-1"
-	const body = `{"id":` + draftApplication + `}`
+	body := `{"id":` + draftApplication + `,"foundation":"` + g.foundation + `"}`
 	now := strconv.FormatInt(time.Now().Unix(), 10)
 	mac := hmac.New(sha256.New, []byte(grantsWebhookKey))
 	mac.Write([]byte(id + "." + now + "." + body))
@@ -158,7 +159,7 @@ func (g *grantsSite) servePartner(w http.ResponseWriter, r *http.Request) {
 func (g *grantsSite) awaitStatus(id, status string) {
 	g.await("application "+id+" is "+status, func() bool {
 		g.countOpenRuns() // a failed run ends the wait
-		return g.applicant.expect(200, "GET", "/applications/"+id, "").field(g.t, "status") == status
+		return g.applicant.expect(200, "GET", g.route("/applications/"+id), "").field(g.t, "status") == status
 	})
 }
 

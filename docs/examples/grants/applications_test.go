@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest"
+	"holon/modules/org"
 	"holon/transport/contract"
 
 	"grants/modules/application"
@@ -18,18 +19,18 @@ import (
 func TestDrafts(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
-		f := signUpAtNorth(t, n)
+		f := foundNorth(t, n)
 		ada := f.applicant
 		choir := application.Proposal{Title: "Choir", FundID: arts, Cents: 100}
-		created := ada.do("POST /applications", choir, "Idempotency-Key", "first")
+		created := ada.do("POST applications", choir, "Idempotency-Key", "first")
 		require.Contains(t, string(created.Body), `"granted_cents":null`)
-		require.Equal(t, created.Body, ada.do("POST /applications", choir, "Idempotency-Key", "first").Body)
+		require.Equal(t, created.Body, ada.do("POST applications", choir, "Idempotency-Key", "first").Body)
 		require.Equal(t, []string{"Choir"}, ada.titles(""))
-		ada.do("POST /applications", application.Proposal{Title: "Lost", FundID: 99, Cents: 1}).Problem(t, http.StatusUnprocessableEntity, "unknown_fund")
+		ada.do("POST applications", application.Proposal{Title: "Lost", FundID: 99, Cents: 1}).Problem(t, http.StatusUnprocessableEntity, "unknown_fund")
 
 		path := ada.draft("Mural", arts, 100)
 		edit := application.Proposal{Title: "Telescope", Summary: "For the school", FundID: science, Cents: 200}
-		for _, other := range []person{f.reviewer, f.officer} {
+		for _, other := range []person{f.reviewer, f.owner} {
 			other.do("GET "+path, nil).Problem(t, http.StatusNotFound, "application_not_found")
 			other.do("PUT "+path, edit).Problem(t, http.StatusNotFound, "application_not_found")
 			other.do("POST "+path+"/submission", nil).Problem(t, http.StatusNotFound, "application_not_found")
@@ -52,7 +53,7 @@ func TestDrafts(t *testing.T) {
 func (p person) titles(query string) (titles []string) {
 	p.t.Helper()
 	for cursor := ""; ; {
-		page := decode[contract.Page[application.Application]](p.t, p.do("GET /applications?limit=2&cursor="+cursor+"&"+query, nil), http.StatusOK)
+		page := decode[contract.Page[application.Application]](p.t, p.do("GET applications?limit=2&cursor="+cursor+"&"+query, nil), http.StatusOK)
 		for _, a := range page.Items {
 			titles = append(titles, a.Title)
 		}
@@ -65,10 +66,10 @@ func (p person) titles(query string) (titles []string) {
 func TestList(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
-		f := signUpAtNorth(t, n)
+		f := foundNorth(t, n)
 		ada := f.applicant
-		bob := signUp(t, n, "bob@example.com")
-		require.JSONEq(t, `{"items":[],"next_cursor":""}`, string(ada.do("GET /applications", nil).Body))
+		bob := f.owner.newApplicant("bob@example.com")
+		require.JSONEq(t, `{"items":[],"next_cursor":""}`, string(ada.do("GET applications", nil).Body))
 		ada.submit(ada.draft("Ökologie", science, 100))
 		ada.draft("100% wool", arts, 100)
 		ada.draft(`Back\slash`, arts, 100)
@@ -78,13 +79,13 @@ func TestList(t *testing.T) {
 		require.Equal(t, []string{"Opera"}, bob.titles(""))
 		require.Equal(t, []string{"Opera", "Ökologie"}, f.reviewer.titles(""))
 		require.Equal(t, []string{"Ökologie"}, ada.titles("status=submitted"))
-		require.Empty(t, f.officer.titles("status=draft"))
-		require.Equal(t, []string{"Opera"}, f.officer.titles("fund_id=1"))
-		require.Empty(t, f.officer.titles("fund_id=0"))
+		require.Empty(t, f.owner.titles("status=draft"))
+		require.Equal(t, []string{"Opera"}, f.owner.titles("fund_id=1"))
+		require.Empty(t, f.owner.titles("fund_id=0"))
 		for search, want := range map[string][]string{"öKO": {"Ökologie"}, "WOOL": {"100% wool"}, "%": {"100% wool"}, `\`: {`Back\slash`}, "_": nil} {
 			require.Equal(t, want, ada.titles("search="+url.QueryEscape(search)), search)
 		}
-		ada.do("GET /applications?cursor=x", nil).Problem(t, http.StatusUnprocessableEntity, "invalid_cursor")
+		ada.do("GET applications?cursor=x", nil).Problem(t, http.StatusUnprocessableEntity, "invalid_cursor")
 	}, modulestest.AlsoOnPostgres())
 }
 
@@ -92,27 +93,27 @@ func TestReviews(t *testing.T) {
 	t.Parallel()
 	twoReviews := modulestest.Settings("application", func(s *applicationfx.Settings) { s.Reviews = 2 })
 	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
-		f := signUpAtNorth(t, n)
-		insider := signUp(t, n, "ines@example.com", "north:reviewer", "north:officer")
+		f := foundNorth(t, n)
+		insider := f.owner.newMember("ines@example.com", application.Reviewer, org.Admin)
 		path := insider.draft("Choir", arts, 100)
 		insider.submit(path)
 
 		f.applicant.do("GET "+path, nil).Problem(t, http.StatusNotFound, "application_not_found")
-		require.Equal(t, http.StatusForbidden, f.officer.do("POST "+path+"/reviews", goodReview).Status)
+		require.Equal(t, http.StatusForbidden, f.owner.do("POST "+path+"/reviews", goodReview).Status)
 		insider.do("POST "+path+"/reviews", goodReview).Problem(t, http.StatusForbidden, "own_application")
 		insider.do("GET "+path+"/reviews", nil).Problem(t, http.StatusForbidden, "own_application")
 
 		require.Equal(t, http.StatusCreated, f.reviewer.do("POST "+path+"/reviews", goodReview).Status)
 		f.reviewer.do("POST "+path+"/reviews", goodReview).Problem(t, http.StatusConflict, "already_reviewed")
 		n.Advance(t, 0)
-		f.officer.do("POST "+path+"/decision", `{"granted_cents":100}`).Problem(t, http.StatusConflict, "wrong_status")
+		f.owner.do("POST "+path+"/decision", `{"granted_cents":100}`).Problem(t, http.StatusConflict, "wrong_status")
 
-		signUp(t, n, "rolf@example.com", "north:reviewer").do("POST "+path+"/reviews", `{"score":2,"comment":""}`)
+		f.owner.newMember("rolf@example.com", application.Reviewer).do("POST "+path+"/reviews", `{"score":2,"comment":""}`)
 		n.Advance(t, 0)
-		require.Len(t, decode[application.ReviewList](t, f.officer.do("GET "+path+"/reviews", nil), http.StatusOK).Items, 2)
+		require.Len(t, decode[application.ReviewList](t, f.owner.do("GET "+path+"/reviews", nil), http.StatusOK).Items, 2)
 		require.Equal(t, application.Reviewed, insider.get(path).Status)
 		require.Equal(t, http.StatusForbidden, f.reviewer.do("POST "+path+"/decision", `{"granted_cents":100}`).Status)
 		insider.do("POST "+path+"/decision", `{"granted_cents":100}`).Problem(t, http.StatusForbidden, "own_application")
-		require.Equal(t, http.StatusUnprocessableEntity, f.officer.do("POST "+path+"/decision", `{"granted_cents":101}`).Status)
+		require.Equal(t, http.StatusUnprocessableEntity, f.owner.do("POST "+path+"/decision", `{"granted_cents":101}`).Status)
 	}, twoReviews, modulestest.AlsoOnPostgres())
 }

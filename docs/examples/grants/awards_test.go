@@ -15,11 +15,11 @@ import (
 	"holon/modules"
 	"holon/modules/mail"
 	"holon/modules/modulestest"
+	"holon/modules/org"
 	"holon/modules/storage"
 	"holon/modules/storage/steps"
 	"holon/transport/status"
 
-	"grants/foundation"
 	"grants/modules/application"
 	"grants/modules/budget"
 )
@@ -30,23 +30,23 @@ func (f people) decide(t *testing.T, title string, grantedCents int64) applicati
 	path := f.applicant.draft(title, arts, 50_000_00)
 	f.applicant.submit(path)
 	decode[application.Review](t, f.reviewer.do("POST "+path+"/reviews", goodReview), http.StatusCreated)
-	f.officer.node.Advance(t, time.Minute)
-	decode[application.Application](t, f.officer.do("POST "+path+"/decision", fmt.Sprintf(`{"granted_cents":%d}`, grantedCents)), http.StatusOK)
-	f.officer.node.Advance(t, time.Minute)
+	f.owner.node.Advance(t, time.Minute)
+	decode[application.Application](t, f.owner.do("POST "+path+"/decision", fmt.Sprintf(`{"granted_cents":%d}`, grantedCents)), http.StatusOK)
+	f.owner.node.Advance(t, time.Minute)
 	return f.applicant.get(path).Status
 }
 
 // decideThree takes an application to each of its ends, and checks that the fund has paid once.
 func decideThree(t *testing.T, n *modulestest.Node) {
-	f := signUpAtNorth(t, n)
+	f := foundNorth(t, n)
 	require.Equal(t, application.Paid, f.decide(t, "<Choir>", 30_000_00))
 	require.Equal(t, application.Cancelled, f.decide(t, "Opera", 20_000_01), "the fund lacks a cent")
-	require.Equal(t, "the fund lacks the money", f.officer.get("/applications/2").CancelReason)
+	require.Equal(t, "the fund lacks the money", f.owner.get("applications/2").CancelReason)
 	require.Equal(t, application.Rejected, f.decide(t, "Mural", 0))
 
-	funds := decode[budget.FundList](t, f.applicant.do("GET /funds", nil), http.StatusOK)
+	funds := decode[budget.FundList](t, f.applicant.do("GET funds", nil), http.StatusOK)
 	require.EqualValues(t, 20_000_00, funds.Items[0].AvailableCents)
-	export := f.officer.do("GET /funds/1/payouts.csv", nil)
+	export := f.owner.do("GET funds/1/payouts.csv", nil)
 	require.Equal(t, "text/csv", export.Header.Get("Content-Type"))
 	require.Regexp(t, `^application,cents,paid_on\n1,3000000,\d{4}-\d\d-\d\d\n$`, string(export.Body))
 	require.NotEmpty(t, subjects(n.Mails(t), "Grant awarded"))
@@ -77,18 +77,18 @@ func TestRestartedRunOfACancelledApplicationEnds(t *testing.T) {
 	all := allModules()
 	i := slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == "application" })
 	all[i] = all[i].With(fx.Populate(&db, &runs))
-	f := signUpAtNorth(t, modulestest.Start(t, modulestest.InProcess, all))
+	f := foundNorth(t, modulestest.Start(t, modulestest.InProcess, all))
 	require.Equal(t, application.Paid, f.decide(t, "Choir", 50_000_00))
 	require.Equal(t, application.Cancelled, f.decide(t, "Opera", 1))
 
 	award := steps.Flow[map[string]int]{Name: "application.award", Key: func(map[string]int) string { return "2" }}
-	north, err := foundation.Current.With(t.Context(), "north")
+	north, err := org.Current.With(t.Context(), f.owner.Org)
 	require.NoError(t, err)
 	require.NoError(t, storage.Transact(north, db, func(ctx context.Context) error {
 		_, err := award.Restart(ctx, runs, map[string]int{"id": 2, "reviews": 1})
 		return err
 	}))
-	f.officer.node.Advance(t, time.Minute)
+	f.owner.node.Advance(t, time.Minute)
 	run, err := award.State(north, runs, "2")
 	require.NoError(t, err)
 	require.Equal(t, steps.Undone, run.Status)
@@ -98,12 +98,12 @@ func TestRestartedRunOfACancelledApplicationEnds(t *testing.T) {
 func TestPayoutWaitsForTheLetter(t *testing.T) {
 	t.Parallel()
 	n := modulestest.Start(t, modulestest.Wire, allModules())
-	f := signUpAtNorth(t, n)
+	f := foundNorth(t, n)
 	n.WithdrawMail()
 	require.Equal(t, application.Approved, f.decide(t, "Choir", 100))
 	n.ServeMail()
 	n.Advance(t, time.Minute)
-	require.Equal(t, application.Paid, f.applicant.get("/applications/1").Status)
+	require.Equal(t, application.Paid, f.applicant.get("applications/1").Status)
 	require.Equal(t, []string{"Grant awarded: Choir (north)"}, subjects(n.Mails(t), "Grant"))
 }
 
@@ -116,18 +116,18 @@ func TestAwardsSurviveCrashes(t *testing.T) {
 func TestFunds(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
-		f := signUpAtNorth(t, n)
+		f := foundNorth(t, n)
 		sports := budget.AddFundRequest{Name: "Sports", Cents: 100}
-		require.Equal(t, http.StatusForbidden, f.reviewer.do("POST /funds", sports).Status)
-		require.Equal(t, http.StatusForbidden, f.reviewer.do("GET /funds/1/payouts.csv", nil).Status)
-		f.officer.do("GET /funds/99/payouts.csv", nil).Problem(t, http.StatusNotFound, "fund_not_found")
-		fund := decode[budget.Fund](t, f.officer.do("POST /funds", sports), http.StatusCreated)
-		f.officer.do("POST /funds", sports).Problem(t, http.StatusConflict, "name_taken")
+		require.Equal(t, http.StatusForbidden, f.reviewer.do("POST funds", sports).Status)
+		require.Equal(t, http.StatusForbidden, f.reviewer.do("GET funds/1/payouts.csv", nil).Status)
+		f.owner.do("GET funds/99/payouts.csv", nil).Problem(t, http.StatusNotFound, "fund_not_found")
+		fund := decode[budget.Fund](t, f.owner.do("POST funds", sports), http.StatusCreated)
+		f.owner.do("POST funds", sports).Problem(t, http.StatusConflict, "name_taken")
 
 		awards := modulestest.Client[budget.Awards](n, "budget", "application")
 		first := budget.Award{ApplicationID: 1, FundID: fund.ID, Cents: 100}
 		second := budget.Award{ApplicationID: 2, FundID: fund.ID, Cents: 100}
-		ctx, err := foundation.Current.With(t.Context(), "north")
+		ctx, err := org.Current.With(t.Context(), f.owner.Org)
 		require.NoError(t, err)
 		_, err = awards.Reserve(ctx, first)
 		require.NoError(t, err)

@@ -9,45 +9,35 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest"
+	"holon/modules/org"
 	"holon/transport/status"
 
-	"grants/foundation"
 	"grants/modules/application"
 	"grants/modules/budget"
 	"grants/modules/document"
 )
 
 // firstApplication is the path of each foundation's first application.
-const firstApplication = "/applications/1"
+const firstApplication = "applications/1"
 
-// withTwoFoundations runs a test in every mode. Both foundations have the same applicant and the same reviewer, and each has its own officer.
+// withTwoFoundations runs a test in every mode. Both foundations have the same applicant and the same reviewer, and each has its own owner.
 func withTwoFoundations(t *testing.T, test func(t *testing.T, n *modulestest.Node, north, south people)) {
 	t.Helper()
 	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
-		ada := signUp(t, n, "ada@example.com")
-		rita := signUp(t, n, "rita@example.com", "north:reviewer", "south:reviewer")
-		north := people{ada, rita, signUp(t, n, "olga@example.com", "north:officer")}
-		south := people{ada.at("south"), rita.at("south"), signUp(t, n, "otto@example.com", "south:officer").at("south")}
+		north := foundNorth(t, n)
+		otto := found(t, n, "south", "otto@example.com",
+			budget.AddFundRequest{Name: "Arts", Cents: 30_000_00}, budget.AddFundRequest{Name: "Nature", Cents: 80_000_00})
+		south := people{north.applicant.at(otto), otto.newMember("rita@example.com", application.Reviewer), otto}
 		test(t, n, north, south)
 	}, modulestest.AlsoOnPostgres())
-}
-
-func TestHostNamesTheFoundation(t *testing.T) {
-	t.Parallel()
-	ada := signUp(t, modulestest.Start(t, modulestest.Wire, allModules()), "ada@example.com")
-	require.Contains(t, string(ada.do("GET /", nil).Body), "Grants · north")
-	require.Contains(t, string(ada.at("SOUTH").do("GET /", nil).Body), "Grants · south")
-	for _, request := range []string{"GET /", "GET /funds", "GET /applications", "GET /live", "GET /files/1"} {
-		ada.at("west").do(request, nil).Problem(t, http.StatusForbidden, "unknown_site")
-	}
 }
 
 func TestFoundationsHaveTheirOwnDrafts(t *testing.T) {
 	t.Parallel()
 	withTwoFoundations(t, func(t *testing.T, n *modulestest.Node, north, south people) {
 		for range 2 { // each repeat gets the reply of its own foundation
-			choir := north.applicant.do("POST /applications", application.Proposal{Title: "Choir", FundID: arts, Cents: 1}, "Idempotency-Key", "a")
-			opera := south.applicant.do("POST /applications", application.Proposal{Title: "Opera", FundID: southArts, Cents: 1}, "Idempotency-Key", "a")
+			choir := north.applicant.do("POST applications", application.Proposal{Title: "Choir", FundID: arts, Cents: 1}, "Idempotency-Key", "a")
+			opera := south.applicant.do("POST applications", application.Proposal{Title: "Opera", FundID: southArts, Cents: 1}, "Idempotency-Key", "a")
 			require.Equal(t, "Choir", decode[application.Application](t, choir, http.StatusCreated).Title)
 			require.Equal(t, "Opera", decode[application.Application](t, opera, http.StatusCreated).Title)
 		}
@@ -72,15 +62,15 @@ func TestFoundationsHaveTheirOwnDocuments(t *testing.T) {
 		south.applicant.draft("Opera", southArts, 100)
 		plans := map[person]document.Document{}
 		for _, ada := range []person{north.applicant, south.applicant} {
-			plans[ada] = decode[document.Document](t, ada.upload("plan.pdf", "application/pdf", ada.site), http.StatusCreated)
+			plans[ada] = decode[document.Document](t, ada.upload("plan.pdf", "application/pdf", ada.Org), http.StatusCreated)
 		}
 		northPlan := plans[north.applicant]
-		south.applicant.do("GET "+northPlan.URL, nil).Problem(t, http.StatusNotFound, "document_not_found")
-		south.applicant.do("DELETE /documents/"+northPlan.ID, nil).Problem(t, http.StatusNotFound, "document_not_found")
+		south.applicant.do("GET /files/"+south.owner.Org+"/"+northPlan.ID, nil).Problem(t, http.StatusNotFound, "document_not_found")
+		south.applicant.do("DELETE documents/"+northPlan.ID, nil).Problem(t, http.StatusNotFound, "document_not_found")
 		for ada, plan := range plans {
 			list := decode[document.ListReply](t, ada.do("GET "+firstApplication+"/documents", nil), http.StatusOK)
 			require.Equal(t, []document.Document{plan}, list.Items)
-			require.Equal(t, ada.site, string(ada.do("GET "+plan.URL, nil).Body))
+			require.Equal(t, ada.Org, string(ada.do("GET "+plan.URL, nil).Body))
 		}
 	})
 }
@@ -92,7 +82,7 @@ func TestFoundationsHaveTheirOwnLiveUpdates(t *testing.T) {
 		t.Cleanup(server.Close)
 		nextAtNorth := north.applicant.watch(server)
 		nextAtSouth := south.applicant.watch(server)
-		nextForVisitor := north.officer.at("south").watch(server)
+		nextForVisitor := north.owner.at(south.owner).watch(server)
 
 		north.applicant.draft("Choir", arts, 100)
 		require.Equal(t, application.Draft, nextAtNorth().Status)
@@ -101,8 +91,8 @@ func TestFoundationsHaveTheirOwnLiveUpdates(t *testing.T) {
 		require.Equal(t, application.Submitted, nextAtSouth().Status, "south has heard of only one draft")
 		north.applicant.draft("Mural", arts, 100)
 		require.EqualValues(t, 2, nextAtNorth().ID, "north has not heard of the opera")
-		north.officer.at("south").draft("Ballet", southArts, 100)
-		require.EqualValues(t, 2, nextForVisitor().ID, "north's officer has not heard of the opera")
+		north.owner.at(south.owner).draft("Ballet", southArts, 100)
+		require.EqualValues(t, 2, nextForVisitor().ID, "north's owner has not heard of the opera")
 	})
 }
 
@@ -116,8 +106,8 @@ func TestFoundationsHaveTheirOwnAwards(t *testing.T) {
 			require.Equal(t, application.Submitted, at.applicant.get(firstApplication).Status)
 			decode[application.Review](t, at.reviewer.do("POST "+firstApplication+"/reviews", goodReview), http.StatusCreated)
 			n.Advance(t, time.Minute)
-			require.Len(t, decode[application.ReviewList](t, at.officer.do("GET "+firstApplication+"/reviews", nil), http.StatusOK).Items, 1)
-			decode[application.Application](t, at.officer.do("POST "+firstApplication+"/decision", decision), http.StatusOK)
+			require.Len(t, decode[application.ReviewList](t, at.owner.do("GET "+firstApplication+"/reviews", nil), http.StatusOK).Items, 1)
+			decode[application.Application](t, at.owner.do("POST "+firstApplication+"/decision", decision), http.StatusOK)
 			n.Advance(t, time.Minute)
 			require.Equal(t, application.Paid, at.applicant.get(firstApplication).Status)
 		}
@@ -126,32 +116,32 @@ func TestFoundationsHaveTheirOwnAwards(t *testing.T) {
 
 		require.EqualValues(t, 50_000_00-100, north.applicant.funds()[0].AvailableCents)
 		require.EqualValues(t, 30_000_00-200, south.applicant.funds()[0].AvailableCents)
-		require.Contains(t, string(north.officer.do("GET /funds/1/payouts.csv", nil).Body), "\n1,100,")
-		require.Contains(t, string(south.officer.do("GET /funds/3/payouts.csv", nil).Body), "\n1,200,")
+		require.Contains(t, string(north.owner.do("GET funds/1/payouts.csv", nil).Body), "\n1,100,")
+		require.Contains(t, string(south.owner.do("GET funds/3/payouts.csv", nil).Body), "\n1,200,")
 		require.Equal(t, []string{"Grant awarded: Opera (south)", "Grant awarded: Choir (north)"}, subjects(n.Mails(t), "Grant awarded"))
 	})
 }
 
 func (p person) funds() []budget.Fund {
 	p.t.Helper()
-	return decode[budget.FundList](p.t, p.do("GET /funds", nil), http.StatusOK).Items
+	return decode[budget.FundList](p.t, p.do("GET funds", nil), http.StatusOK).Items
 }
 
 func TestFoundationsHaveTheirOwnFunds(t *testing.T) {
 	t.Parallel()
 	withTwoFoundations(t, func(t *testing.T, n *modulestest.Node, north, south people) {
-		for _, officer := range []person{north.officer, south.officer} {
-			sports := decode[budget.Fund](t, officer.do("POST /funds", budget.AddFundRequest{Name: "Sports", Cents: 100}), http.StatusCreated)
-			require.Equal(t, []budget.Fund{sports}, officer.funds()[2:])
+		for _, owner := range []person{north.owner, south.owner} {
+			sports := decode[budget.Fund](t, owner.do("POST funds", budget.AddFundRequest{Name: "Sports", Cents: 100}), http.StatusCreated)
+			require.Equal(t, []budget.Fund{sports}, owner.funds()[2:])
 		}
-		south.officer.do("GET /funds/1/payouts.csv", nil).Problem(t, http.StatusNotFound, "fund_not_found")
-		south.applicant.do("POST /applications", application.Proposal{Title: "Opera", FundID: arts, Cents: 1}).
+		south.owner.do("GET funds/1/payouts.csv", nil).Problem(t, http.StatusNotFound, "fund_not_found")
+		south.applicant.do("POST applications", application.Proposal{Title: "Opera", FundID: arts, Cents: 1}).
 			Problem(t, http.StatusUnprocessableEntity, "unknown_fund")
 
 		funds := modulestest.Client[budget.Service](n, "budget", "application")
 		_, err := funds.ListFunds(t.Context(), struct{}{})
 		require.Equal(t, status.Internal, status.CodeOf(err), "a call without a foundation fails")
-		ctx, err := foundation.Current.With(t.Context(), "south")
+		ctx, err := org.Current.With(t.Context(), south.owner.Org)
 		require.NoError(t, err)
 		list, err := funds.ListFunds(ctx, struct{}{})
 		require.NoError(t, err)
@@ -161,25 +151,25 @@ func TestFoundationsHaveTheirOwnFunds(t *testing.T) {
 
 func TestFoundationsHaveTheirOwnStaff(t *testing.T) {
 	t.Parallel()
-	withTwoFoundations(t, func(t *testing.T, n *modulestest.Node, _, south people) {
+	withTwoFoundations(t, func(t *testing.T, n *modulestest.Node, north, south people) {
 		south.applicant.draft("Opera", southArts, 100)
 		plan := decode[document.Document](t, south.applicant.upload("plan.pdf", "application/pdf", "plan"), http.StatusCreated)
 		south.applicant.submit(firstApplication)
-		require.Equal(t, []string{"Opera"}, south.officer.titles(""))
+		require.Equal(t, []string{"Opera"}, south.owner.titles(""))
 
-		visitor := signUp(t, n, "ines@example.com", "north:reviewer", "north:officer").at("south")
+		visitor := north.owner.newMember("ines@example.com", application.Reviewer, org.Admin).at(south.owner)
 		require.Empty(t, visitor.titles(""))
-		require.Empty(t, visitor.at("north").titles(""))
+		require.Empty(t, visitor.at(north.owner).titles(""))
 		visitor.do("GET "+firstApplication, nil).Problem(t, http.StatusNotFound, "application_not_found")
 		visitor.do("GET "+plan.URL, nil).Problem(t, http.StatusNotFound, "document_not_found")
 		for request, body := range map[string]any{
 			"GET " + firstApplication + "/reviews":   nil,
 			"POST " + firstApplication + "/reviews":  goodReview,
 			"POST " + firstApplication + "/decision": `{"granted_cents":100}`,
-			"POST /funds":                            `{"name":"Sports","cents":100}`,
-			"GET /funds/3/payouts.csv":               nil,
+			"POST funds":                             `{"name":"Sports","cents":100}`,
+			"GET funds/3/payouts.csv":                nil,
 		} {
-			visitor.do(request, body).Problem(t, http.StatusForbidden, "missing_role")
+			visitor.do(request, body).Problem(t, http.StatusNotFound, "tenant_not_found")
 		}
 		visitor.submit(visitor.draft("Ballet", southArts, 100)) // any account may apply
 	})

@@ -20,9 +20,8 @@ import (
 func (p person) watch(server *httptest.Server) (next func() application.Event) {
 	p.t.Helper()
 	client := http.Client{Timeout: time.Minute}
-	request, err := http.NewRequest(http.MethodGet, server.URL+"/live?access_token="+p.token, nil)
+	request, err := http.NewRequest(http.MethodGet, server.URL+"/orgs/"+p.Org+"/live?access_token="+p.Token, nil)
 	require.NoError(p.t, err)
-	request.Host = p.site + ".localhost"
 	response, err := client.Do(request)
 	require.NoError(p.t, err)
 	p.t.Cleanup(func() { response.Body.Close() })
@@ -46,8 +45,8 @@ func TestLiveUpdatesShowOnlyWhatTheUserMaySee(t *testing.T) {
 	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
 		server := httptest.NewServer(n.API)
 		t.Cleanup(server.Close)
-		f := signUpAtNorth(t, n)
-		bob := signUp(t, n, "bob@example.com")
+		f := foundNorth(t, n)
+		bob := f.owner.newApplicant("bob@example.com")
 		nextForAda := f.applicant.watch(server)
 		nextForBob := bob.watch(server)
 		nextForReviewer := f.reviewer.watch(server)

@@ -2,38 +2,35 @@
 package main
 
 import (
-	"net/http"
 	"os"
 
 	"holon/cmd"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/org"
+	"holon/modules/org/orgfx"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/web"
 
-	"grants/foundation"
+	"grants/modules/application"
 	"grants/modules/application/applicationfx"
 	"grants/modules/budget/budgetfx"
 	"grants/modules/document/documentfx"
 	"grants/modules/page"
-	"grants/roles"
 )
 
 func main() { os.Exit(cmd.Program{Name: "grants", Modules: allModules()}.Main()) }
 
 func allModules() []modules.Module {
-	shared := []modules.Module{
-		gatewayfx.With(gatewayfx.Options{Title: "Grants", Cookie: web.Cookie{Name: "session"},
-			Description: "Each foundation has this API at its own host name. All foundations share the accounts."}),
-		// Jobs and flows run without a user, so the application module needs a Grant to look up an applicant's address.
-		userfx.With(userfx.Options{Roles: roles.OfAllFoundations()}).Grant(user.Get, "application"),
-	}
-	perFoundation := modules.Middleware{Routes: []func(http.Handler) http.Handler{foundation.FromHost}}.Wrap(
-		budgetfx.Module().With(modules.Tenant(foundation.Current)), // one declaration applies to all modules
+	return []modules.Module{
+		gatewayfx.With(gatewayfx.Options{Title: "Grants", Cookie: web.Cookie{Name: "session"}}),
+		// Jobs and flows run without a user, so the application module needs a Grant to read an account or an organisation.
+		userfx.Module().Grant(user.Get, "application"),
+		orgfx.With(orgfx.Options{Roles: []string{application.Reviewer}}).Grant(org.Get, "application"),
+		budgetfx.Module(),
 		applicationfx.Module(),
 		documentfx.Module(),
 		page.Module(),
-	)
-	return append(shared, perFoundation...)
+	}
 }

@@ -5,12 +5,15 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"io"
+	"mime/quotedprintable"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -29,32 +32,35 @@ import (
 // grantsTokenTTL is the shortest life that an access token can have.
 const grantsTokenTTL = time.Minute
 
-// TestGrants takes a grant application through the page of docs/examples/grants. Each layout spends about 100 s waiting for the gateway
-// to end a stream whose token has expired.
+// grantsPublicURL begins the mailed links. The test replaces it with the gateway's address, which it learns only after the start.
+const grantsPublicURL = "https://grants.example.com"
+
+// TestGrants takes two foundations and a grant application through the page of docs/examples/grants. Each layout spends about 100 s
+// waiting for the gateway to end a stream whose token has expired.
 func TestGrants(t *testing.T) {
 	t.Parallel()
 	program := nodetest.Build(t, "docs/examples/grants")
-	program.Env = []string{"HOLON_USER_TOKEN_TTL=" + grantsTokenTTL.String()}
+	program.Env = []string{"HOLON_USER_TOKEN_TTL=" + grantsTokenTTL.String(), "HOLON_ORG_URL=" + grantsPublicURL}
 
 	t.Run("split", func(t *testing.T) {
 		t.Parallel()
-		nodes := program.StartCluster(t, t.TempDir(), []string{"gateway", "user", "budget", "application", "document", "page"})
-		walkThroughGrants(t, nodes[0].URL, nodes[1])
+		nodes := program.StartCluster(t, t.TempDir(), []string{"gateway", "user", "org", "budget", "application", "document", "page"})
+		walkThroughGrants(t, nodes[0].URL, nodes[0].Dir)
 	})
 	t.Run("one process", func(t *testing.T) {
 		testenv.Deep(t)
 		t.Parallel()
 		n := program.Start(t, t.TempDir())
-		walkThroughGrants(t, n.URL, n)
+		walkThroughGrants(t, n.URL, n.Dir)
 	})
 	t.Run("replicas", func(t *testing.T) {
 		testenv.Deep(t)
 		t.Parallel()
 		database := postgrestest.Database(t)
 		program.Run(t, "db", "init", database)
-		const all = "gateway,user,budget,application,document,page"
+		const all = "gateway,user,org,budget,application,document,page"
 		nodes := program.StartCluster(t, t.TempDir(), []string{all, all}, "--database", database)
-		walkThroughGrants(t, startRoundRobin(t, nodes), nodes[0])
+		walkThroughGrants(t, startRoundRobin(t, nodes), nodes[0].Dir)
 	})
 }
 
@@ -66,12 +72,13 @@ func TestLiveUpdatesOnUnjoinedReplicas(t *testing.T) {
 	database := postgrestest.Database(t)
 	program.Run(t, "db", "init", database)
 	var tabs []*tab
+	var foundation string
 	for _, name := range []string{"a", "b"} {
-		n := program.Start(t, t.TempDir(), "--name", name, "--database", database)
+		n := &node{Node: program.Start(t, t.TempDir(), "--name", name, "--database", database)}
 		if len(tabs) == 0 {
-			(&node{Node: n}).post(t, "/users", "", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`)
+			foundation = n.foundForGrants(t, n.signUpForGrants(t, "Ada", "ada@example.com"))
 		}
-		b := openGrants(t, strings.Replace(n.URL, "127.0.0.1", "south.localhost", 1))
+		b := openGrants(t, n.URL+"/#org="+foundation)
 		b.fillForm("#sign-in", "email", "ada@example.com", "password", "correct horse")
 		b.clickSelector("#sign-in button")
 		b.awaitText("#live", "live")
@@ -91,15 +98,76 @@ func TestLiveUpdatesOnUnjoinedReplicas(t *testing.T) {
 	}
 }
 
-// walkThroughGrants uses the site of the foundation south as an applicant and as a member of the staff. address is the gateway's URL,
-// and userNode runs the user module.
-func walkThroughGrants(t *testing.T, address string, userNode *nodetest.Node) {
-	site := strings.Replace(address, "127.0.0.1", "south.localhost", 1)
-	ada := openGrants(t, site)
-	ada.awaitText("h1", "Grants · south")
-	ada.saveScreenshot(t.Name() + "-sign-in")
+// signUpForGrants creates an account, and returns its access token.
+func (n *node) signUpForGrants(t *testing.T, name, email string) string {
+	t.Helper()
+	credentials := fmt.Sprintf(`"email":%q,"password":"correct horse"`, email)
+	n.post(t, "/users", "", fmt.Sprintf(`{"name":%q,%s}`, name, credentials))
+	return n.post(t, "/sessions", "", "{"+credentials+"}")["access_token"].(string)
+}
+
+// foundForGrants creates a foundation with the fund 1, and returns the foundation's ID.
+func (n *node) foundForGrants(t *testing.T, token string) string {
+	t.Helper()
+	id := n.post(t, "/orgs", token, `{"name":"North"}`)["id"].(string)
+	require.NotContains(t, n.post(t, "/orgs/"+id+"/funds", token, `{"name":"Arts","cents":5000000}`), "code")
+	return id
+}
+
+// found creates a foundation with a fund on the page, and returns the foundation's ID.
+func (b *tab) found(name, euros string) string {
+	b.t.Helper()
+	b.fillForm("#found", "name", name)
+	b.clickSelector("#found button")
+	b.awaitText("h1", "Grants · "+name)
+	b.fillForm("#fund", "name", "Arts", "euros", euros)
+	b.clickSelector("#fund button")
+	b.awaitText("#funds", "Arts")
+	return strings.TrimPrefix(evalJS[string](b, "location.hash"), "#org=")
+}
+
+// switchTo chooses an entry of the list of foundations.
+func (b *tab) switchTo(label string) {
+	b.t.Helper()
+	b.awaitText("#switch", label)
+	evalJS[any](b, fmt.Sprintf(`{
+		const list = document.querySelector('#switch')
+		list.selectedIndex = [...list.options].findIndex(option => option.text === %q)
+		list.dispatchEvent(new Event('change'))
+	}`, label))
+}
+
+// inviteReviewer lets an owner invite Rita, who has no account yet, and returns her page after she has accepted.
+func inviteReviewer(t *testing.T, owner *tab, site, dataDir string) *tab {
+	t.Helper()
+	owner.fillForm("#invite", "email", "rita@example.com", "role", "reviewer")
+	owner.clickSelector("#invite button")
+	_, body, _ := strings.Cut(awaitMail(t, dataDir, `Subject: Invitation to "South"`), "\r\n\r\n")
+	text, err := io.ReadAll(quotedprintable.NewReader(strings.NewReader(body)))
+	require.NoError(t, err)
+	_, link, _ := strings.Cut(string(text), grantsPublicURL)
+	rita := openGrants(t, site+strings.Fields(link)[0])
+	rita.awaitText("h1", "Join South")
+	rita.fillForm("#sign-up", "name", "Rita", "password", "correct horse")
+	rita.clickSelector("#sign-up button")
+	rita.clickSelector(`#onward[href*="#org="]`)
+	rita.awaitText("#me", "Rita · reviewer")
+	return rita
+}
+
+// walkThroughGrants uses the page as a foundation's owner, an applicant and a reviewer. site is the gateway's URL.
+func walkThroughGrants(t *testing.T, site, dataDir string) {
+	olga := openGrants(t, site)
+	olga.saveScreenshot(t.Name() + "-sign-in")
+	olga.fillForm("#sign-in", "email", "olga@example.com", "password", "correct horse", "name", "Olga")
+	olga.clickSelector("#sign-up")
+	south := olga.found("South", "30000")
+	olga.awaitText("#me", "Olga · owner")
+
+	ada := openGrants(t, site+"/#org="+south)
 	ada.fillForm("#sign-in", "email", "ada@example.com", "password", "correct horse", "name", "Ada Lovelace")
 	ada.clickSelector("#sign-up")
+	ada.awaitText("h1", "Grants · South")
 	ada.awaitText("#me", "Ada Lovelace")
 	// Without the access cookie, the browser is as it is after a night.
 	callCDP(ada, network.DeleteCookies, network.DeleteCookiesParams{Name: "session", URL: site})
@@ -124,13 +192,8 @@ func walkThroughGrants(t *testing.T, address string, userNode *nodetest.Node) {
 	ada.clickSelector("#submit")
 	ada.awaitText("#status", "submitted")
 
-	olga := openGrants(t, site)
-	require.Equal(t, http.StatusUnauthorized, evalJS[int](olga, fmt.Sprintf("fetch(%q).then(r => r.status)", filmURL)))
-	(&node{Node: &nodetest.Node{URL: address}}).post(t, "/users", "", `{"name":"Olga","email":"olga@example.com","password":"correct horse"}`)
-	userNode.RunCommand("user", "roles", "olga@example.com", "--add", "south:reviewer", "--add", "south:officer")
-	olga.fillForm("#sign-in", "email", "olga@example.com", "password", "correct horse")
-	olga.clickSelector("#sign-in button")
-	olga.awaitText("#me", "Olga · officer · reviewer")
+	stranger := openGrants(t, site)
+	require.Equal(t, http.StatusUnauthorized, evalJS[int](stranger, fmt.Sprintf("fetch(%q).then(r => r.status)", filmURL)))
 	olga.awaitText("#applications", "engine")
 	olga.fillForm("#filter", "search", "opera")
 	olga.awaitAbsent("#applications li")
@@ -142,9 +205,31 @@ func walkThroughGrants(t *testing.T, address string, userNode *nodetest.Node) {
 	require.Equal(t, fakePDF, olga.download(fakeURL, "plan.pdf"))
 	require.Empty(t, evalJS[string](olga, "localStorage.ran ?? ''"), "the file has run as a page of the site")
 
-	olga.fillForm("#review", "score", "5", "comment", "Well planned.")
-	olga.clickSelector("#review button")
+	rita := inviteReviewer(t, olga, site, dataDir)
+	rita.clickSelector("#applications a")
+	rita.fillForm("#review", "score", "5", "comment", "Well planned.")
+	rita.clickSelector("#review button")
 	ada.awaitText("#status", "reviewed")
+
+	// Rita owns another foundation, in which she sees nothing of South.
+	rita.switchTo("Start a new one")
+	rita.found("North", "50000")
+	rita.awaitText("#me", "Rita · owner")
+	rita.awaitText("#funds", "€50,000.00 of €50,000.00 available")
+	rita.awaitAbsent("#applications li")
+	rita.switchTo("South")
+	rita.awaitText("#me", "Rita · reviewer")
+	rita.clickSelector("#applications a")
+	rita.awaitText("#reviews", "Well planned.")
+
+	// Her page is open when she is removed. No event reaches it, so only the end of her stream can make it load again.
+	olga.awaitText("#members", "rita@example.com")
+	olga.saveScreenshot(t.Name() + "-staff")
+	evalJS[any](olga, `[...document.querySelectorAll('#members li')].find(li => li.innerText.includes('Rita')).lastChild.click()`)
+	rita.awaitAbsent("#applications li, #detail:not([hidden])")
+	require.Equal(t, "Rita", evalJS[string](rita, "document.querySelector('#me').textContent"))
+	require.Equal(t, http.StatusNotFound, evalJS[int](rita, fmt.Sprintf("fetch(%q, {cache: 'no-store'}).then(r => r.status)", fakeURL)))
+	rita.saveScreenshot(t.Name() + "-removed")
 
 	<-time.After(time.Until(firstTokenExpires))
 	ada.awaitTrue("() => liveStates.includes('reconnecting') && liveStates.at(-1) === 'live'")
@@ -154,19 +239,11 @@ func walkThroughGrants(t *testing.T, address string, userNode *nodetest.Node) {
 	ada.awaitText("#funds", "€29,000.00 of €30,000.00 available")
 	olga.awaitText("#status", "paid")
 	olga.saveScreenshot(t.Name() + "-paid")
-	require.Contains(t, string(olga.download("/funds/3/payouts.csv", "payouts.csv")), "\n1,100000,")
-	letter := findMail(t, userNode.Dir, "Subject: Grant awarded: An <engine> for the school")
+	require.Contains(t, string(olga.download("/orgs/"+south+"/funds/1/payouts.csv", "payouts.csv")), "\n1,100000,")
+	letter := awaitMail(t, dataDir, "Subject: Grant awarded: An <engine> for the school")
 	for _, part := range []string{"<ada@example.com>", "text/plain", "text/html", "terms.txt"} {
 		require.Contains(t, letter, part)
 	}
-
-	// At the other foundation, Olga is only an applicant.
-	olga.open(strings.Replace(site, "south", "north", 1))
-	olga.fillForm("#sign-in", "email", "olga@example.com", "password", "correct horse")
-	olga.clickSelector("#sign-in button")
-	olga.awaitText("#funds", "€50,000.00 of €50,000.00 available")
-	require.Equal(t, "Olga", evalJS[string](olga, "document.querySelector('#me').textContent"))
-	olga.awaitAbsent("#applications li, #funds a")
 
 	ada.clickSelector("#sign-out")
 	ada.awaitText("#sign-in:not([hidden])", "Apply for a grant")
@@ -241,20 +318,18 @@ func (b *tab) download(path, name string) (content []byte) {
 	return content
 }
 
-// findMail returns the mail with a text, from the folder of a node without a mail server.
-func findMail(t *testing.T, dataDir, text string) string {
+// awaitMail returns the mail with a text, from the folder of a node without a mail server.
+func awaitMail(t *testing.T, dataDir, text string) (found string) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(dataDir, "mail", "*.eml"))
-	require.NoError(t, err)
-	for _, file := range files {
-		mail, err := os.ReadFile(file)
-		require.NoError(t, err)
-		if strings.Contains(string(mail), text) {
-			return string(mail)
-		}
-	}
-	require.FailNow(t, "no mail has the text", "%q in %q", text, files)
-	return ""
+	require.Eventually(t, func() bool {
+		files, _ := filepath.Glob(filepath.Join(dataDir, "mail", "*.eml")) // the pattern is valid
+		return slices.ContainsFunc(files, func(file string) bool {
+			mail, _ := os.ReadFile(file) // the next poll tries again
+			found = string(mail)
+			return strings.Contains(found, text)
+		})
+	}, pageTimeout, pollInterval, "no mail has the text %q", text)
+	return found
 }
 
 // startRoundRobin starts a load balancer that sends each request to the next node, and returns its URL.

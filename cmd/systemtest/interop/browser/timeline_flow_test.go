@@ -24,21 +24,21 @@ const (
 	maxReadmePictureBytes = 150 << 10
 )
 
-// TestTimelineOfAFlow opens the request in which an officer of docs/examples/grants approves an application. If HOLON_README_PICTURE
+// TestTimelineOfAFlow opens the request in which an admin of docs/examples/grants approves an application. If HOLON_README_PICTURE
 // names a file, as in `make picture`, the test saves a screenshot there.
 func TestTimelineOfAFlow(t *testing.T) {
 	t.Parallel()
-	layout := []string{"gateway,page", "application,document", "budget,user"}
+	layout := []string{"gateway,page", "application,document", "budget,user,org"}
 	nodes := nodetest.Build(t, "docs/examples/grants").StartCluster(t, t.TempDir(), layout, "--keep-requests", "50", "--strict")
 	n := &node{Node: nodes[0], admin: "http://" + nodes[0].Admin}
-	approveApplication(t, n, nodes[2], nodes[1])
+	decision := approveApplication(t, n, nodes[2], nodes[1])
 
 	b := newTab(t, 1366, false)
 	b.do(chromedp.EmulateViewport(1366, 768))
 	b.open(consoleLoginURL(t, n))
 	b.awaitText("#notice", "You can change things from here now.")
 	b.clickSelector("#notice button")
-	b.followLinks("Requests", "POST /applications/1/decision")
+	b.followLinks("Requests", "POST "+decision)
 	b.awaitText(".run-step", "application.award is done")
 	b.awaitText(".attempt-step", "flow application.award key 1")
 	b.awaitText(".wait-step", "for application.decided received")
@@ -70,25 +70,25 @@ func TestTimelineOfAFlow(t *testing.T) {
 	require.Empty(t, b.takeErrors())
 }
 
-// approveApplication takes an application from its draft to the officer's decision.
-func approveApplication(t *testing.T, gateway *node, userNode, applicationNode *nodetest.Node) {
+// approveApplication takes an application from its draft to the decision, and returns the path of that request.
+func approveApplication(t *testing.T, gateway *node, orgNode, applicationNode *nodetest.Node) string {
 	t.Helper()
-	const ada, olga = `"email":"ada@example.com","password":"correct horse"`, `"email":"olga@example.com","password":"correct horse"`
-	gateway.post(t, "/users", "", `{"name":"Ada Lovelace",`+ada+`}`)
-	gateway.post(t, "/users", "", `{"name":"Olga",`+olga+`}`)
-	userNode.RunCommand("user", "roles", "olga@example.com", "--add", "north:reviewer", "--add", "north:officer")
-	applicant := gateway.post(t, "/sessions", "", "{"+ada+"}")["access_token"].(string)
-	officer := gateway.post(t, "/sessions", "", "{"+olga+"}")["access_token"].(string)
+	applicant := gateway.signUpForGrants(t, "Ada Lovelace", "ada@example.com")
+	owner := gateway.signUpForGrants(t, "Olga", "olga@example.com")
+	foundation := gateway.foundForGrants(t, owner)
+	orgNode.RunCommand("org", "add", foundation, "olga@example.com", "--role", "reviewer")
+	applications := "/orgs/" + foundation + "/applications"
 	for _, r := range []struct{ token, path, body string }{
-		{applicant, "/applications", `{"title":"An engine for the school","summary":"We build a model.","fund_id":1,"cents":120000}`},
-		{applicant, "/applications/1/submission", "{}"},
-		{officer, "/applications/1/reviews", `{"score":5,"comment":"Well planned."}`},
-		{officer, "/applications/1/decision", `{"granted_cents":100000}`},
+		{applicant, applications, `{"title":"An engine for the school","summary":"We build a model.","fund_id":1,"cents":120000}`},
+		{applicant, applications + "/1/submission", "{}"},
+		{owner, applications + "/1/reviews", `{"score":5,"comment":"Well planned."}`},
+		{owner, applications + "/1/decision", `{"granted_cents":100000}`},
 	} {
 		reply := gateway.post(t, r.path, r.token, r.body)
 		require.NotContains(t, reply, "code", r.path)
 		applicationNode.AwaitEventsDelivered()
 	}
+	return applications + "/1/decision"
 }
 
 // readmePicture closes some rows, so that the whole flow fits, and returns a screenshot of the time line down to the flow's end.

@@ -24,9 +24,15 @@ var (
 	DraftIsIdle = contract.Topic[Event]{Name: "application.draft_idle", Schema: 1, Key: Event.Key}
 )
 
+// Reviewer is the role of the staff who score applications.
+const Reviewer = "reviewer"
+
 // Service has the module's methods, which work on the applications of the context's foundation. Applicants see their own applications,
-// and the foundation's staff see all that were submitted. Any other application is NotFound.
+// and its members see all that were submitted. Any other application is NotFound.
 type Service interface {
+	// GetFoundation returns what applicants may know of the foundation.
+	//holon:idempotent
+	GetFoundation(ctx context.Context, r struct{}) (Foundation, error)
 	// Create starts a draft.
 	Create(ctx context.Context, r CreateRequest) (Application, error)
 	// Edit replaces the proposal of a draft.
@@ -47,6 +53,11 @@ type Service interface {
 	ListReviews(ctx context.Context, r ID) (ReviewList, error)
 	// Decide approves or rejects a reviewed application.
 	Decide(ctx context.Context, r DecideRequest) (Application, error)
+}
+
+// Foundation is the reply of Service.GetFoundation.
+type Foundation struct {
+	Name string `json:"name"`
 }
 
 // Status says how far an application has come.
@@ -78,7 +89,7 @@ type Application struct {
 	Owner        string     `json:"owner" doc:"the ID of the applicant's account"`
 	Applicant    string     `json:"applicant"`
 	Status       Status     `json:"status" enum:"draft,submitted,reviewed,approved,rejected,paid,cancelled"`
-	GrantedCents *int64     `json:"granted_cents" doc:"null unless an officer has approved"`
+	GrantedCents *int64     `json:"granted_cents" doc:"null unless an admin has approved"`
 	CancelReason string     `json:"cancel_reason" doc:"empty unless the application is cancelled"`
 	CreatedAt    time.Time  `json:"created_at"`
 	SubmittedAt  *time.Time `json:"submitted_at"`

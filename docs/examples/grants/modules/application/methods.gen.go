@@ -6,6 +6,10 @@ import (
 	"holon/transport/contract"
 )
 
+// GetFoundation describes the method application.get_foundation. See [Service.GetFoundation] for what it does.
+var GetFoundation = contract.Method[struct{}, Foundation]{Name: "application.get_foundation", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
 // Create describes the method application.create. See [Service.Create] for what it does.
 var Create = contract.Method[CreateRequest, Application]{Name: "application.create",
 	Callers: []contract.Caller{contract.Gateway}}
@@ -40,6 +44,7 @@ var Decide = contract.Method[DecideRequest, Application]{Name: "application.deci
 
 // methods are those of all interfaces, for Contract.
 var methods = []contract.Described{
+	GetFoundation,
 	Create,
 	Edit,
 	Submit,

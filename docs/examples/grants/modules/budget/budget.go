@@ -13,7 +13,7 @@ import (
 // Contract names the module.
 var Contract = contract.Contract{Module: "budget", Major: 1, Methods: methods}
 
-// Service manages the funds of the context's foundation. Only its officers may add a fund or list payouts.
+// Service manages the funds of the context's foundation.
 type Service interface {
 	// AddFund fails with "name_taken" if a fund has the name.
 	AddFund(ctx context.Context, r AddFundRequest) (Fund, error)

@@ -1,7 +1,7 @@
 // Package document is the contract of the document module, which keeps the files that are attached to applications.
 //
-// The files' bytes never pass through a call. Clients send them to POST /files/?application=ID&name=NAME, and read them from a
-// document's URL.
+// The files' bytes never pass through a call. Clients send them to POST /files/{org}/?application=ID&name=NAME, and read them from
+// a document's URL.
 package document
 
 import (

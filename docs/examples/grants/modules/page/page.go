@@ -3,25 +3,16 @@ package page
 
 import (
 	"embed"
-	"html/template"
 	"net/http"
 
 	"holon/modules"
 	"holon/transport/contract"
 	"holon/transport/status"
 	"holon/transport/web"
-
-	"grants/foundation"
 )
 
-//go:embed static
-var static embed.FS
-
-//go:embed index.html
-var indexHTML string
-
-// index is the page, with the foundation's name as its data.
-var index = template.Must(template.New("index").Parse(indexHTML))
+//go:embed index.html static
+var files embed.FS
 
 // Module declares the module, for the program's list of modules.
 func Module() modules.Module {
@@ -32,11 +23,10 @@ func Module() modules.Module {
 func newHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		w.Header().Set("Content-Security-Policy", "default-src 'self'; frame-ancestors 'none'")
-		_ = index.Execute(w, foundation.Of(r.Context())) // fails only if the client has disconnected
+		http.ServeFileFS(w, r, files, "index.html")
 	})
-	mux.Handle("GET /static/{file}", http.FileServerFS(static))
+	mux.Handle("GET /static/{file}", http.FileServerFS(files))
 	// With the prefix /, the module also gets the requests of API clients that match no route.
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		web.WriteProblem(w, r, status.New(status.NotFound, "no_route", "no route for %s %s", r.Method, r.URL.Path))

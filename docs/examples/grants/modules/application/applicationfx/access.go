@@ -3,21 +3,19 @@ package applicationfx
 import (
 	"context"
 
+	"holon/modules/org"
 	"holon/transport/contract"
 	"holon/transport/status"
 
 	"grants/modules/application"
-	"grants/roles"
 )
-
-func isStaff(ctx context.Context) bool { return roles.Has(ctx, roles.Staff...) }
 
 // maySee is the rule for single applications and for live updates. store.list has the same rule in SQL.
 func maySee(ctx context.Context, e application.Event) bool {
 	if e.Owner == contract.PrincipalOf(ctx).Subject {
 		return true
 	}
-	return isStaff(ctx) && e.Status != application.Draft
+	return org.Current.IsMember(ctx) && e.Status != application.Draft
 }
 
 // requireVisible fails as if the application did not exist, unless the user may see it.

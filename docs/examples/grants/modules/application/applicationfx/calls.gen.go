@@ -26,6 +26,7 @@ func Methods[T everyMethodOfTheContract](impl T) []rpc.Handler { return generate
 // generatedHandlers is not generic, because Go compiles a generic function again in each package that uses it.
 func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 	return []rpc.Handler{
+		rpc.Handle(application.GetFoundation, impl.GetFoundation),
 		rpc.Handle(application.Create, impl.Create),
 		rpc.Handle(application.Edit, impl.Edit),
 		rpc.Handle(application.Submit, impl.Submit),
@@ -40,26 +41,32 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 // NewClient is the Client of module application. Its result implements every interface of the contract.
 func NewClient(link rpc.Link) application.Service {
 	return &generatedClient{
-		callCreate:      rpc.Bind(link, application.Create),
-		callEdit:        rpc.Bind(link, application.Edit),
-		callSubmit:      rpc.Bind(link, application.Submit),
-		callGet:         rpc.Bind(link, application.Get),
-		callList:        rpc.Bind(link, application.List),
-		callAddReview:   rpc.Bind(link, application.AddReview),
-		callListReviews: rpc.Bind(link, application.ListReviews),
-		callDecide:      rpc.Bind(link, application.Decide),
+		callGetFoundation: rpc.Bind(link, application.GetFoundation),
+		callCreate:        rpc.Bind(link, application.Create),
+		callEdit:          rpc.Bind(link, application.Edit),
+		callSubmit:        rpc.Bind(link, application.Submit),
+		callGet:           rpc.Bind(link, application.Get),
+		callList:          rpc.Bind(link, application.List),
+		callAddReview:     rpc.Bind(link, application.AddReview),
+		callListReviews:   rpc.Bind(link, application.ListReviews),
+		callDecide:        rpc.Bind(link, application.Decide),
 	}
 }
 
 type generatedClient struct {
-	callCreate      func(context.Context, application.CreateRequest) (application.Application, error)
-	callEdit        func(context.Context, application.EditRequest) (application.Application, error)
-	callSubmit      func(context.Context, application.ID) (application.Application, error)
-	callGet         func(context.Context, application.ID) (application.Application, error)
-	callList        func(context.Context, application.ListRequest) (contract.Page[application.Application], error)
-	callAddReview   func(context.Context, application.ReviewRequest) (application.Review, error)
-	callListReviews func(context.Context, application.ID) (application.ReviewList, error)
-	callDecide      func(context.Context, application.DecideRequest) (application.Application, error)
+	callGetFoundation func(context.Context, struct{}) (application.Foundation, error)
+	callCreate        func(context.Context, application.CreateRequest) (application.Application, error)
+	callEdit          func(context.Context, application.EditRequest) (application.Application, error)
+	callSubmit        func(context.Context, application.ID) (application.Application, error)
+	callGet           func(context.Context, application.ID) (application.Application, error)
+	callList          func(context.Context, application.ListRequest) (contract.Page[application.Application], error)
+	callAddReview     func(context.Context, application.ReviewRequest) (application.Review, error)
+	callListReviews   func(context.Context, application.ID) (application.ReviewList, error)
+	callDecide        func(context.Context, application.DecideRequest) (application.Application, error)
+}
+
+func (c *generatedClient) GetFoundation(ctx context.Context, r struct{}) (application.Foundation, error) {
+	return c.callGetFoundation(ctx, r)
 }
 
 func (c *generatedClient) Create(ctx context.Context, r application.CreateRequest) (application.Application, error) {

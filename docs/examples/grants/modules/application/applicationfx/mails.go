@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"holon/modules/mail"
+	"holon/modules/org"
 	"holon/modules/user"
 	"holon/transport/status"
 
-	"grants/foundation"
 	"grants/modules/application"
 )
 
@@ -22,11 +22,12 @@ var terms []byte
 type mailer struct {
 	store  *store
 	users  user.Service
+	orgs   org.Service
 	sender mail.Sender
 }
 
-func newMailer(s *store, users user.Service, sender mail.Sender) *mailer {
-	return &mailer{s, users, sender}
+func newMailer(s *store, users user.Service, orgs org.Service, sender mail.Sender) *mailer {
+	return &mailer{s, users, orgs, sender}
 }
 
 // statusTexts has the statuses that an applicant hears of by mail, apart from an award.
@@ -82,8 +83,12 @@ func (m *mailer) send(ctx context.Context, a application.Application, message ma
 	if err != nil {
 		return err
 	}
+	foundation, err := m.orgs.Get(ctx, struct{}{})
+	if err != nil {
+		return err
+	}
 	message.To = []string{mail.Address(applicant.Name, applicant.Email)}
-	message.Subject += " (" + foundation.Of(ctx) + ")"
+	message.Subject += " (" + foundation.Name + ")"
 	return m.sender.Send(ctx, message)
 }
 

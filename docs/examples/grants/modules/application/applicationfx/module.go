@@ -32,7 +32,7 @@ func Module() modules.Module {
 
 // Settings configures the module.
 type Settings struct {
-	Reviews     int           `yaml:"reviews" help:"how many reviews an application needs before an officer decides"`
+	Reviews     int           `yaml:"reviews" help:"how many reviews an application needs before an admin decides"`
 	RemindAfter time.Duration `yaml:"remind_after" help:"how long after the last edit of a draft its applicant gets a reminder"`
 }
 

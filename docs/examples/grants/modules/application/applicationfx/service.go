@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"holon/modules/org"
 	"holon/modules/storage/idempotency"
 	"holon/modules/storage/steps"
 	"holon/modules/user"
@@ -14,7 +15,6 @@ import (
 
 	"grants/modules/application"
 	"grants/modules/budget"
-	"grants/roles"
 )
 
 // service implements the contract's methods. It calls other modules first, and then changes its own data in one transaction.
@@ -24,13 +24,19 @@ type service struct {
 	replies  *idempotency.Store
 	runs     *steps.Store
 	users    user.Service
+	orgs     org.Service
 	funds    budget.Service
 	settings *Settings
 }
 
 func newService(st *store, outbox *events.Outbox, replies *idempotency.Store, runs *steps.Store,
-	users user.Service, funds budget.Service, settings *Settings) *service {
-	return &service{st, outbox, replies, runs, users, funds, settings}
+	users user.Service, orgs org.Service, funds budget.Service, settings *Settings) *service {
+	return &service{st, outbox, replies, runs, users, orgs, funds, settings}
+}
+
+func (s *service) GetFoundation(ctx context.Context, _ struct{}) (application.Foundation, error) {
+	foundation, err := s.orgs.Get(ctx, struct{}{})
+	return application.Foundation{Name: foundation.Name}, err
 }
 
 func (s *service) Create(ctx context.Context, r application.CreateRequest) (a application.Application, err error) {
@@ -86,9 +92,6 @@ func (s *service) List(ctx context.Context, r application.ListRequest) (contract
 }
 
 func (s *service) AddReview(ctx context.Context, r application.ReviewRequest) (review application.Review, err error) {
-	if err := roles.Require(ctx, roles.Reviewer); err != nil {
-		return review, err
-	}
 	me, err := s.users.Get(ctx, user.GetRequest{ID: contract.PrincipalOf(ctx).Subject})
 	if err != nil {
 		return review, err
@@ -110,9 +113,6 @@ func (s *service) AddReview(ctx context.Context, r application.ReviewRequest) (r
 }
 
 func (s *service) ListReviews(ctx context.Context, r application.ID) (list application.ReviewList, err error) {
-	if err := roles.Require(ctx, roles.Staff...); err != nil {
-		return list, err
-	}
 	if _, err := s.getToJudge(ctx, r.ID); err != nil {
 		return list, err
 	}
@@ -121,9 +121,6 @@ func (s *service) ListReviews(ctx context.Context, r application.ID) (list appli
 }
 
 func (s *service) Decide(ctx context.Context, r application.DecideRequest) (application.Application, error) {
-	if err := roles.Require(ctx, roles.Officer); err != nil {
-		return application.Application{}, err
-	}
 	return s.change(ctx, r.ID, application.Reviewed, func(ctx context.Context, a *application.Application) error {
 		if err := requireImpartial(ctx, *a); err != nil {
 			return err

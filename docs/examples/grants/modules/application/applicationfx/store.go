@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"holon/modules/org"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/transport/contract"
@@ -50,7 +51,7 @@ func (s *store) list(ctx context.Context, r application.ListRequest) (contract.P
 			  AND ($3 = '' OR status = $3) AND fund_id = coalesce($4, fund_id)
 			  AND lower(title || ' ' || applicant) LIKE lower($5) ESCAPE '\'
 			  AND id < $6 ORDER BY id DESC LIMIT $7`,
-			contract.PrincipalOf(ctx).Subject, isStaff(ctx), r.Status, r.FundID, pattern, after, limit)
+			contract.PrincipalOf(ctx).Subject, org.Current.IsMember(ctx), r.Status, r.FundID, pattern, after, limit)
 	})
 }
 
@@ -92,7 +93,7 @@ func (s *store) insertReview(ctx context.Context, reviewer user.User, r applicat
 	err := s.db.QueryRowContext(ctx, `INSERT INTO reviews (application_id, reviewer_id, reviewer, score, comment)
 		VALUES ($1, $2, $3, $4, $5) RETURNING created_at`,
 		r.ID, reviewer.ID, reviewer.Name, r.Score, r.Comment).Scan(&review.CreatedAt)
-	if storage.UniqueKey(err) == "reviews(foundation, application_id, reviewer_id)" {
+	if storage.UniqueKey(err) == "reviews(org, application_id, reviewer_id)" {
 		return review, status.New(status.Conflict, "already_reviewed", "you have already reviewed application %d", r.ID)
 	}
 	return review, err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holon/modules"
+	"holon/modules/org"
 	"holon/transport/status"
 	"holon/transport/web"
 
@@ -25,15 +26,16 @@ func Module() modules.Module {
 }
 
 func addRoutes(a *web.API, s budget.Service) {
-	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/funds", ID: "list-funds", Summary: "List the funds"}, s.ListFunds)
-	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/funds", ID: "add-fund", Summary: "Add a fund",
-		About: "For officers.", Status: http.StatusCreated, Codes: []status.Code{status.Conflict}}, s.AddFund)
+	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orgs/{org}/funds", Tenant: org.InPath(org.Anyone),
+		ID: "list-funds", Summary: "List the funds"}, s.ListFunds)
+	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/orgs/{org}/funds", Tenant: org.InPath(org.Admin),
+		ID: "add-fund", Summary: "Add a fund", Status: http.StatusCreated, Codes: []status.Code{status.Conflict}}, s.AddFund)
 
 	type csvFile struct {
 		Body []byte `contentType:"text/csv"`
 	}
-	web.Add(a, web.Route{Method: http.MethodGet, Path: "/funds/{id}/payouts.csv", ID: "export-payouts", Summary: "Export a fund's payouts",
-		About: "For officers.", Codes: []status.Code{status.NotFound}},
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/orgs/{org}/funds/{id}/payouts.csv", Tenant: org.InPath(org.Admin),
+		ID: "export-payouts", Summary: "Export a fund's payouts", Codes: []status.Code{status.NotFound}},
 		func(ctx context.Context, in *budget.FundRequest) (*csvFile, error) {
 			payouts, err := s.ListPayouts(ctx, *in)
 			if err != nil {

@@ -9,7 +9,6 @@ import (
 	"holon/transport/status"
 
 	"grants/modules/budget"
-	"grants/roles"
 )
 
 // service implements the contract's methods.
@@ -18,13 +17,10 @@ type service struct{ db *sql.DB }
 func newService(db *sql.DB) *service { return &service{db} }
 
 func (s *service) AddFund(ctx context.Context, r budget.AddFundRequest) (budget.Fund, error) {
-	if err := roles.Require(ctx, roles.Officer); err != nil {
-		return budget.Fund{}, err
-	}
 	fund := budget.Fund{Name: r.Name, Cents: r.Cents, AvailableCents: r.Cents}
 	err := s.db.QueryRowContext(ctx, `INSERT INTO funds (name, cents) VALUES ($1, $2) RETURNING id`,
 		r.Name, r.Cents).Scan(&fund.ID)
-	if storage.UniqueKey(err) == "funds(foundation, name)" {
+	if storage.UniqueKey(err) == "funds(org, name)" {
 		return fund, status.New(status.Conflict, "name_taken", "a fund is already called %q", r.Name)
 	}
 	return fund, err
@@ -37,9 +33,6 @@ func (s *service) ListFunds(ctx context.Context, _ struct{}) (budget.FundList, e
 }
 
 func (s *service) ListPayouts(ctx context.Context, r budget.FundRequest) (list budget.PayoutList, err error) {
-	if err := roles.Require(ctx, roles.Officer); err != nil {
-		return list, err
-	}
 	if _, err := s.availableCents(ctx, r.ID); err != nil { // the fund must exist
 		return list, err
 	}
@@ -54,7 +47,7 @@ func (s *service) Reserve(ctx context.Context, r budget.Award) (struct{}, error)
 		released := status.New(status.Conflict, "award_released", "the award of application %d was released", r.ApplicationID)
 		err := storage.ExecOne(ctx, s.db, released, `INSERT INTO awards (application_id, fund_id, cents, state)
 			VALUES ($1, $2, $3, 'reserved')
-			ON CONFLICT (foundation, application_id) DO UPDATE SET state = awards.state WHERE awards.state <> 'released'`,
+			ON CONFLICT (org, application_id) DO UPDATE SET state = awards.state WHERE awards.state <> 'released'`,
 			r.ApplicationID, r.FundID, r.Cents)
 		if err != nil {
 			return err
@@ -70,7 +63,7 @@ func (s *service) Reserve(ctx context.Context, r budget.Award) (struct{}, error)
 // Release leaves a row even if nothing is reserved, so that a Reserve that is still on its way is refused.
 func (s *service) Release(ctx context.Context, r budget.Award) (struct{}, error) {
 	_, err := s.db.ExecContext(ctx, `INSERT INTO awards (application_id, fund_id, cents, state) VALUES ($1, $2, $3, 'released')
-		ON CONFLICT (foundation, application_id) DO UPDATE SET state = 'released' WHERE awards.state = 'reserved'`,
+		ON CONFLICT (org, application_id) DO UPDATE SET state = 'released' WHERE awards.state = 'reserved'`,
 		r.ApplicationID, r.FundID, r.Cents)
 	return struct{}{}, err
 }

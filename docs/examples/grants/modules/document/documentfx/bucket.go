@@ -9,6 +9,7 @@ import (
 	"gocloud.dev/gcerrors"
 
 	"holon/modules"
+	"holon/modules/org"
 
 	"grants/modules/document"
 )
@@ -43,8 +44,25 @@ func (b *bucket) Stop() { _ = b.Close() } // nothing is buffered, so nothing can
 
 // discard deletes a document's file, if there is one.
 func (b *bucket) discard(ctx context.Context, d document.ID) error {
-	if err := b.Delete(ctx, d.ID); gcerrors.Code(err) != gcerrors.NotFound {
+	if err := b.Delete(ctx, keyOf(ctx, d.ID)); gcerrors.Code(err) != gcerrors.NotFound {
 		return err
 	}
 	return nil
+}
+
+// discardAll deletes the files of a foundation that is being erased. holon itself deletes its rows, events and timers.
+func (b *bucket) discardAll(ctx context.Context) error {
+	files, listErr := b.List(&blob.ListOptions{Prefix: keyOf(ctx, "")}).All(ctx)
+	for file := range files {
+		if err := b.Delete(ctx, file.Key); err != nil {
+			return err
+		}
+	}
+	return listErr()
+}
+
+// keyOf returns the key of a document's file, in a folder of the context's foundation.
+func keyOf(ctx context.Context, documentID string) string {
+	foundation, _ := org.Current.Of(ctx) // every route and job of the module has one
+	return foundation + "/" + documentID
 }

@@ -27,8 +27,8 @@ type fileHandler struct{ documents *service }
 func newFileHandler(s *service) http.Handler {
 	h := fileHandler{s}
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST /files/{$}", h.upload)
-	mux.HandleFunc("GET /files/{id}", h.download)
+	mux.HandleFunc("POST /files/{org}/{$}", h.upload)
+	mux.HandleFunc("GET /files/{org}/{id}", h.download)
 	return mux
 }
 
@@ -67,7 +67,7 @@ func (h fileHandler) download(w http.ResponseWriter, r *http.Request) {
 		web.WriteProblem(w, r, err)
 		return
 	}
-	file, err := h.documents.bucket.NewReader(r.Context(), d.ID, nil)
+	file, err := h.documents.bucket.NewReader(r.Context(), keyOf(r.Context(), d.ID), nil)
 	if err != nil {
 		web.WriteProblem(w, r, err)
 		return

@@ -71,15 +71,15 @@ func (s *service) add(ctx context.Context, d document.Document, content io.Reade
 	if err != nil {
 		return added, err
 	}
-	if err := s.bucket.Upload(ctx, id, content, &blob.WriterOptions{ContentType: d.ContentType}); err != nil {
+	if err := s.bucket.Upload(ctx, keyOf(ctx, id), content, &blob.WriterOptions{ContentType: d.ContentType}); err != nil {
 		return added, err
 	}
-	file, err := s.bucket.Attributes(ctx, id)
+	file, err := s.bucket.Attributes(ctx, keyOf(ctx, id))
 	if err != nil {
 		return added, err
 	}
 	if err := s.requireDraft(ctx, d.ApplicationID); err != nil { // the applicant may have submitted during the upload
-		return added, err
+		return added, errors.Join(err, s.bucket.discard(ctx, document.ID{ID: id})) // an erasure would have taken the timer
 	}
 	err = storage.Transact(ctx, s.db, func(ctx context.Context) error {
 		err := s.db.QueryRowContext(ctx, `INSERT INTO documents (id, application_id, name, content_type, bytes)
@@ -91,7 +91,7 @@ func (s *service) add(ctx context.Context, d document.Document, content io.Reade
 		_, err = s.outbox.Cancel(ctx, document.WasDiscarded, id)
 		return err
 	})
-	if storage.UniqueKey(err) == "documents(foundation, application_id, name)" {
+	if storage.UniqueKey(err) == "documents(org, application_id, name)" {
 		return added, status.New(status.Conflict, "name_taken", "the application already has a document called %q", d.Name)
 	}
 	return added, err
@@ -118,7 +118,7 @@ func (s *service) requireDraft(ctx context.Context, applicationID int64) error {
 	return a.Require(application.Draft)
 }
 
-const columns = `id, application_id, name, content_type, bytes, '/files/' || id, created_at`
+const columns = `id, application_id, name, content_type, bytes, '/files/' || CAST(org AS text) || '/' || id, created_at`
 
 func fields(d *document.Document) []any {
 	return []any{&d.ID, &d.ApplicationID, &d.Name, &d.ContentType, &d.Bytes, &d.URL, &d.CreatedAt}

@@ -1,8 +1,8 @@
-// Connects the page's forms to the API. The address's fragment is the ID of the open application, or "new".
+// Connects the page's forms to the API.
 import { api, refresh, SignedOut, watch } from './session.js'
 import * as view from './view.js'
 
-const { byID, form } = view
+const { base, byID, form } = view
 const pageSize = 20
 
 /** @type {view.User} */
@@ -13,7 +13,7 @@ let draftKey = ''
 let lastLoad = Promise.resolve()
 let isLoadWaiting = false
 
-const openID = () => Number(location.hash.slice(1))
+const openID = () => Number(view.selected('application'))
 /** @param {string} id */
 const fieldsOf = id => /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(form(id))))
 /** @param {string} euros */
@@ -61,10 +61,20 @@ function load() {
   isLoadWaiting = true
   lastLoad = lastLoad.then(async () => {
     isLoadWaiting = false
+    await loadAccount()
     await loadList()
     await loadDetail()
   }).catch(showError)
   return lastLoad
+}
+
+async function loadAccount() {
+  /** @type {view.Foundation[]} */
+  const foundations = (await api('GET', '/orgs')).items
+  me.roles = foundations.find(f => f.id === view.org)?.roles ?? []
+  view.showAccount(foundations, me)
+  if (!view.isAdmin(me)) return
+  view.showMembers((await api('GET', `${base}/members`)).items, m => remove(`${base}/members/${encodeURIComponent(m.user)}`))
 }
 
 async function loadList() {
@@ -72,30 +82,31 @@ async function loadList() {
   const query = new URLSearchParams([...filters, ['limit', String(pageSize)]])
   const applications = []
   for (let i = 0; i < pagesShown; i++) {
-    const page = await api('GET', `/applications?${query}`)
+    const page = await api('GET', `${base}/applications?${query}`)
     applications.push(...page.items)
     byID('more').hidden = !page.next_cursor
     if (!page.next_cursor) break
     query.set('cursor', page.next_cursor)
   }
   view.showApplications(applications)
-  view.showFunds((await api('GET', '/funds')).items, me)
+  view.showFunds((await api('GET', `${base}/funds`)).items, me)
 }
 
 async function loadDetail() {
   const id = openID()
   const isShown = byID('detail').dataset.shows === location.hash
   byID('detail').hidden = !isShown
-  if (!location.hash) return
+  if (!view.selected('application')) return
   /** @type {view.Application | null} */
-  const a = id ? await api('GET', `/applications/${id}`) : null
+  const a = id ? await api('GET', `${base}/applications/${id}`).catch(hideDetail) : null
   if (!isShown) resetForms(a) // a live update must not overwrite what the user is typing
   view.showApplication(a, me)
-  byID('detail').dataset.shows = `#${id || 'new'}`
+  byID('detail').dataset.shows = view.linkTo(id || 'new')
   byID('detail').hidden = false
   if (!a) return
-  view.showDocuments((await api('GET', `/applications/${id}/documents`)).items, a.status === 'draft' ? removeDocument : null)
-  if (view.mayJudge(a, me)) view.showReviews((await api('GET', `/applications/${id}/reviews`)).items)
+  const documents = (await api('GET', `${base}/applications/${id}/documents`)).items
+  view.showDocuments(documents, a.status === 'draft' ? d => remove(`${base}/documents/${d.id}`) : null)
+  if (view.mayJudge(a, me)) view.showReviews((await api('GET', `${base}/applications/${id}/reviews`)).items)
 }
 
 /** @param {view.Application | null} a */
@@ -105,24 +116,34 @@ function resetForms(a) {
   if (a) view.fillProposal(a)
 }
 
-/** @param {view.Attachment} d */
-function removeDocument(d) {
-  attempt(() => api('DELETE', `/documents/${d.id}`).then(load))
+/**
+ * Hides an application that the user may no longer see.
+ * @param {Error} error
+ */
+function hideDetail(error) {
+  byID('detail').hidden = true
+  throw error
+}
+
+/** @param {string} path */
+function remove(path) {
+  attempt(() => api('DELETE', path).then(load))
 }
 
 /** Shows the desk if the browser has a session, as it does after a reload. */
 async function start() {
   if (!(await refresh())) return showSignIn()
   me = await api('GET', '/users/me')
-  const prefix = `${byID('foundation').textContent}:` // the account may also have roles at other foundations
-  me.roles = (me.roles ?? []).filter(role => role.startsWith(prefix)).map(role => role.slice(prefix.length))
-  byID('me').textContent = [me.name, ...me.roles].join(' · ')
-  view.showFundChoices((await api('GET', '/funds')).items)
+  await loadAccount()
   byID('sign-in').hidden = true
   byID('account').hidden = false
+  byID('found').hidden = Boolean(view.org)
+  addEventListener('hashchange', () => (view.selected('org') === view.org ? load() : location.reload()))
+  if (!view.org) return
+  byID('heading').textContent = `Grants · ${(await api('GET', `${base}/foundation`)).name}`
+  view.showFundChoices((await api('GET', `${base}/funds`)).items)
   byID('desk').hidden = false
-  addEventListener('hashchange', load)
-  watch(load, state => {
+  watch(`${base}/live`, load, state => {
     byID('live').textContent = state
     if (state === 'signed out') showSignIn()
   })
@@ -136,6 +157,19 @@ on('sign-in', 'submit', async event => {
 })
 on('sign-out', 'click', () => api('DELETE', '/sessions/current').then(showSignIn))
 
+on('switch', 'change', async event => location.assign(`#org=${/** @type {HTMLSelectElement} */ (event.target).value}`))
+on('found', 'submit', async () => location.assign(`#org=${(await api('POST', '/orgs', fieldsOf('found'))).id}`))
+on('invite', 'submit', async () => {
+  const { email, role } = fieldsOf('invite')
+  await api('POST', `${base}/invitations`, { email, roles: [role] })
+  form('invite').reset()
+})
+on('fund', 'submit', async () => {
+  const { name, euros } = fieldsOf('fund')
+  await api('POST', `${base}/funds`, { name, cents: toCents(euros) })
+  location.reload()
+})
+
 on('filter', 'submit', load)
 on('filter', 'input', () => {
   pagesShown = 1
@@ -145,14 +179,14 @@ on('more', 'click', () => {
   pagesShown++
   return load()
 })
-on('new', 'click', async () => location.assign('#new'))
+on('new', 'click', async () => location.assign(view.linkTo('new')))
 
 async function saveDraft() {
   const { title, summary, fund_id, euros } = fieldsOf('proposal')
   const proposal = { title, summary, fund_id: Number(fund_id), cents: toCents(euros) }
-  if (openID()) return api('PUT', `/applications/${openID()}`, proposal)
-  const draft = await api('POST', '/applications', proposal, { 'Idempotency-Key': draftKey })
-  location.assign(`#${draft.id}`)
+  if (openID()) return api('PUT', `${base}/applications/${openID()}`, proposal)
+  const draft = await api('POST', `${base}/applications`, proposal, { 'Idempotency-Key': draftKey })
+  location.assign(view.linkTo(draft.id))
 }
 
 // These actions need not load anything, because their changes come back as live updates.
@@ -160,13 +194,13 @@ on('proposal', 'submit', saveDraft)
 on('submit', 'click', async () => {
   if (!form('proposal').reportValidity()) return
   await saveDraft()
-  await api('POST', `/applications/${openID()}/submission`)
+  await api('POST', `${base}/applications/${openID()}/submission`)
 })
 on('review', 'submit', () => {
   const { score, comment } = fieldsOf('review')
-  return api('POST', `/applications/${openID()}/reviews`, { score: Number(score), comment })
+  return api('POST', `${base}/applications/${openID()}/reviews`, { score: Number(score), comment })
 })
-on('decision', 'submit', () => api('POST', `/applications/${openID()}/decision`, { granted_cents: toCents(fieldsOf('decision').euros) }))
+on('decision', 'submit', () => api('POST', `${base}/applications/${openID()}/decision`, { granted_cents: toCents(fieldsOf('decision').euros) }))
 
 on('file', 'change', async () => {
   const input = /** @type {HTMLInputElement} */ (byID('file'))
@@ -174,7 +208,7 @@ on('file', 'change', async () => {
   if (!file) return
   byID('uploading').hidden = false
   try {
-    await api('POST', `/files/?${new URLSearchParams({ application: String(openID()), name: file.name })}`, file)
+    await api('POST', `/files/${view.org}/?${new URLSearchParams({ application: String(openID()), name: file.name })}`, file)
   } finally {
     byID('uploading').hidden = true
     input.value = ''

@@ -50,12 +50,13 @@ async function read(response) {
 
 /**
  * Calls onChange whenever an application changes. It also calls onChange when the stream opens, because changes before that are missed.
- * The gateway ends the stream after its token has expired, and watch then opens a new stream.
+ * The gateway ends the stream when its token expires or its user loses a role, and watch then opens a new stream.
+ * @param {string} path
  * @param {() => void} onChange
  * @param {(state: 'live' | 'reconnecting' | 'signed out') => void} onState
  */
-export function watch(onChange, onState) {
-  const stream = new EventSource('/live')
+export function watch(path, onChange, onState) {
+  const stream = new EventSource(path)
   stream.onmessage = onChange
   stream.onopen = () => {
     onState('live')
@@ -65,7 +66,7 @@ export function watch(onChange, onState) {
     stream.close()
     onState('reconnecting')
     const isSignedIn = await refresh().catch(() => true) // an outage does not end the session
-    if (isSignedIn) setTimeout(watch, 1000, onChange, onState)
+    if (isSignedIn) setTimeout(watch, 1000, path, onChange, onState)
     else onState('signed out')
   }
 }

@@ -1,7 +1,9 @@
 // Draws the page. Users' text enters it only as text nodes, never as HTML.
 
 /**
- * @typedef {{id: string, name: string, roles?: string[]}} User
+ * @typedef {{id: string, name: string, roles: string[]}} User
+ * @typedef {{id: string, name: string, roles: string[]}} Foundation
+ * @typedef {{user: string, name: string, email: string, roles: string[]}} Member
  * @typedef {{id: number, name: string, cents: number, available_cents: number}} Fund
  * @typedef {{id: string, name: string, content_type: string, bytes: number, url: string}} Attachment
  * @typedef {{reviewer: string, score: number, comment: string}} Review
@@ -9,11 +11,24 @@
  *   status: string, granted_cents: number | null, cancel_reason: string, submitted_at: string | null}} Application
  */
 
+/** @param {string} name a part of the address's fragment, which is like #org=ID&application=7 */
+export const selected = name => new URLSearchParams(location.hash.slice(1)).get(name) ?? ''
+
+/** The foundation does not change until the page is loaded again. Its routes begin with base. */
+export const org = selected('org')
+export const base = `/orgs/${encodeURIComponent(org)}`
+
+/** @param {number | 'new'} application */
+export const linkTo = application => `#org=${org}&application=${application}`
+
 /** @param {string} id */
 export const byID = id => /** @type {HTMLElement} */ (document.getElementById(id))
 
 /** @param {string} id */
 export const form = id => /** @type {HTMLFormElement} */ (byID(id))
+
+/** @param {User} me */
+export const isAdmin = me => me.roles.includes('admin') || me.roles.includes('owner')
 
 /** @param {number} cents */
 const euros = cents => (cents / 100).toLocaleString('en', { style: 'currency', currency: 'EUR' })
@@ -37,10 +52,30 @@ function element(tag, properties, ...children) {
  */
 const item = (heading, note, ...beside) => element('li', {}, element('div', {}, heading, element('small', {}, note)), ...beside)
 
+/**
+ * @param {Foundation[]} foundations those of which the user is a member
+ * @param {User} me
+ */
+export function showAccount(foundations, me) {
+  byID('me').textContent = [me.name, ...me.roles].join(' · ')
+  const options = foundations.map(f => new Option(f.name, f.id, false, f.id === org))
+  byID('switch').replaceChildren(new Option('Your foundations', org), ...options, new Option('Start a new one', ''))
+  byID('admin').hidden = !isAdmin(me)
+}
+
+/**
+ * @param {Member[]} members
+ * @param {(m: Member) => void} remove
+ */
+export function showMembers(members, remove) {
+  byID('members').replaceChildren(...members.map(m =>
+    item(m.name, [m.email, ...m.roles].join(' · '), element('button', { className: 'quiet', onclick: () => remove(m) }, 'Remove'))))
+}
+
 /** @param {Application[]} applications */
 export function showApplications(applications) {
   byID('applications').replaceChildren(...applications.map(a =>
-    item(element('a', { href: `#${a.id}` }, a.title), `${a.applicant} · ${euros(a.cents)}`,
+    item(element('a', { href: linkTo(a.id) }, a.title), `${a.applicant} · ${euros(a.cents)}`,
       element('span', { className: `status ${a.status}` }, a.status))))
 }
 
@@ -58,7 +93,7 @@ export function showFundChoices(funds) {
 export function showFunds(funds, me) {
   byID('funds').replaceChildren(...funds.map(f =>
     item(f.name, `${euros(f.available_cents)} of ${euros(f.cents)} available`,
-      me.roles?.includes('officer') ? element('a', { href: `/funds/${f.id}/payouts.csv`, download: 'payouts.csv' }, 'Payouts') : '')))
+      isAdmin(me) ? element('a', { href: `${base}/funds/${f.id}/payouts.csv`, download: '' }, 'Payouts') : '')))
 }
 
 /**
@@ -77,8 +112,8 @@ export function showApplication(a, me) {
   byID('saved').hidden = !a
   byID('draft-actions').hidden = !isDraft
   byID('judging').hidden = !a || !mayJudge(a, me)
-  byID('review').hidden = a?.status !== 'submitted' || !me.roles?.includes('reviewer')
-  byID('decision').hidden = a?.status !== 'reviewed' || !me.roles?.includes('officer')
+  byID('review').hidden = a?.status !== 'submitted' || !me.roles.includes('reviewer')
+  byID('decision').hidden = a?.status !== 'reviewed' || !isAdmin(me)
 }
 
 /**

@@ -7,13 +7,13 @@ import (
 	"strconv"
 
 	"holon/modules"
+	"holon/modules/org"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/status"
 	"holon/transport/web"
 
-	"grants/foundation"
 	"grants/modules/application"
 	"grants/modules/bank"
 	"grants/modules/budget"
@@ -22,7 +22,8 @@ import (
 
 // reference is a review by an outside referee, which arrives through a webhook.
 type reference struct {
-	ID int64 `json:"id"`
+	ID         int64  `json:"id"`
+	Foundation string `json:"foundation"`
 }
 
 func (r reference) key() string { return strconv.FormatInt(r.ID, 10) }
@@ -48,7 +49,7 @@ func ExtendedModule() modules.Module {
 		modules.NeedsValues(needed...),
 		modules.RouteMiddleware(setValues),
 		modules.Inbound(wasReferred),
-		modules.TenantOf(wasReferred, foundation.Current, func(reference) string { return "north" }),
+		modules.TenantOf(wasReferred, org.Current, func(r reference) string { return r.Foundation }),
 		modules.On(wasReferred, countReference),
 		modules.Public(application.WasDecided),
 		modules.Job(application.WasDecided, payFee),

@@ -1,7 +1,7 @@
 -- +holon portable
 -- +goose Up
 CREATE TABLE applications (
-  foundation    text NOT NULL DEFAULT NULLIF(current_setting('app.foundation'), ''),
+  org           uuid NOT NULL DEFAULT current_setting('app.org')::uuid,
   id            bigint NOT NULL, -- each foundation counts from 1
   owner         text NOT NULL,
   applicant     text NOT NULL,
@@ -15,23 +15,23 @@ CREATE TABLE applications (
   cancel_reason text NOT NULL DEFAULT '',
   created_at    timestamptz NOT NULL DEFAULT now(),
   submitted_at  timestamptz,
-  PRIMARY KEY (foundation, id)
+  PRIMARY KEY (org, id)
 );
-CREATE INDEX applications_by_owner ON applications (foundation, owner, id);
-CREATE INDEX applications_by_status ON applications (foundation, status, id);
+CREATE INDEX applications_by_owner ON applications (org, owner, id);
+CREATE INDEX applications_by_status ON applications (org, status, id);
 ALTER TABLE applications ENABLE ROW LEVEL SECURITY;
-CREATE POLICY own_rows ON applications USING (foundation = current_setting('app.foundation'));
+CREATE POLICY own_rows ON applications USING (org = current_setting('app.org')::uuid);
 
 CREATE TABLE reviews (
-  foundation     text NOT NULL DEFAULT NULLIF(current_setting('app.foundation'), ''),
+  org            uuid NOT NULL DEFAULT current_setting('app.org')::uuid,
   application_id bigint NOT NULL,
   reviewer_id    text NOT NULL,
   reviewer       text NOT NULL,
   score          smallint NOT NULL CHECK (score BETWEEN 1 AND 5),
   comment        text NOT NULL,
   created_at     timestamptz NOT NULL DEFAULT now(),
-  PRIMARY KEY (foundation, application_id, reviewer_id),
-  FOREIGN KEY (foundation, application_id) REFERENCES applications (foundation, id) ON DELETE CASCADE
+  PRIMARY KEY (org, application_id, reviewer_id),
+  FOREIGN KEY (org, application_id) REFERENCES applications (org, id) ON DELETE CASCADE
 );
 ALTER TABLE reviews ENABLE ROW LEVEL SECURITY;
-CREATE POLICY own_rows ON reviews USING (foundation = current_setting('app.foundation'));
+CREATE POLICY own_rows ON reviews USING (org = current_setting('app.org')::uuid);

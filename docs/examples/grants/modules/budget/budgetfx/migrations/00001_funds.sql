@@ -1,31 +1,31 @@
 -- +holon portable
 -- +goose Up
 CREATE TABLE funds (
-  foundation text NOT NULL DEFAULT NULLIF(current_setting('app.foundation'), ''),
+  org        uuid NOT NULL DEFAULT current_setting('app.org')::uuid,
   id         bigserial PRIMARY KEY,
   name       text NOT NULL,
   cents      bigint NOT NULL CHECK (cents > 0),
-  UNIQUE (foundation, name),
-  UNIQUE (foundation, id)
+  UNIQUE (org, name),
+  UNIQUE (org, id)
 );
 ALTER TABLE funds ENABLE ROW LEVEL SECURITY;
-CREATE POLICY own_rows ON funds USING (foundation = current_setting('app.foundation'));
+CREATE POLICY own_rows ON funds USING (org = current_setting('app.org')::uuid);
 
 CREATE TABLE awards (
-  foundation     text NOT NULL DEFAULT NULLIF(current_setting('app.foundation'), ''),
+  org            uuid NOT NULL DEFAULT current_setting('app.org')::uuid,
   application_id bigint NOT NULL,
   fund_id        bigint NOT NULL,
   cents          bigint NOT NULL CHECK (cents > 0),
   state          text NOT NULL CHECK (state IN ('reserved', 'released', 'paid')),
   created_at     timestamptz NOT NULL DEFAULT now(),
   paid_at        timestamptz,
-  PRIMARY KEY (foundation, application_id),
-  -- A foreign key ignores policies, so holon requires the foundation in it.
-  FOREIGN KEY (foundation, fund_id) REFERENCES funds (foundation, id)
+  PRIMARY KEY (org, application_id),
+  -- A foreign key ignores policies, so holon requires the organisation in it.
+  FOREIGN KEY (org, fund_id) REFERENCES funds (org, id)
 );
-CREATE INDEX awards_by_fund ON awards (foundation, fund_id, state);
+CREATE INDEX awards_by_fund ON awards (org, fund_id, state);
 ALTER TABLE awards ENABLE ROW LEVEL SECURITY;
-CREATE POLICY own_rows ON awards USING (foundation = current_setting('app.foundation'));
+CREATE POLICY own_rows ON awards USING (org = current_setting('app.org')::uuid);
 
 CREATE VIEW fund_balances AS
 SELECT id, name, cents,
@@ -33,7 +33,3 @@ SELECT id, name, cents,
     WHERE a.fund_id = f.id AND a.state <> 'released') AS available_cents
 FROM funds f;
 ALTER VIEW fund_balances SET (security_invoker = true);
-
-INSERT INTO funds (foundation, name, cents) VALUES
-  ('north', 'Arts', 5000000), ('north', 'Science', 12000000),
-  ('south', 'Arts', 3000000), ('south', 'Nature', 8000000);
