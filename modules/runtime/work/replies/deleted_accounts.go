@@ -34,11 +34,11 @@ const (
 
 	isNotErasedSQL = `substr(answer, 1, length('` + erasedMark + `')) <> '` + erasedMark + `'`
 	// A subject of one account has a range of the primary key, if that sorts by bytes. On PostgreSQL it sorts by the database's collation,
-	// so a module with tenants reads the whole table, once for many accounts.
+	// so a module with tenants reads all rows since a time, once for many accounts.
 	subjectsInRangeSQL = `SELECT DISTINCT subject FROM {stored_replies}
 		WHERE (subject = $1 OR subject > $2 AND subject < $3) AND ` + isNotErasedSQL
 	subjectsByScanSQL = `SELECT DISTINCT subject FROM {stored_replies}
-		WHERE split_part(subject, '` + tenancy.Separator + `', 1) = ANY($1) AND ` + isNotErasedSQL
+		WHERE split_part(subject, '` + tenancy.Separator + `', 1) = ANY($1) AND created_at >= $2 AND ` + isNotErasedSQL
 	listRepliesSQL = `SELECT operation, key, fingerprint, created_at FROM {stored_replies}
 		WHERE subject = $1 AND (operation, key) > ($2, $3) AND ` + isNotErasedSQL + ` ORDER BY operation, key LIMIT $4`
 
@@ -61,7 +61,7 @@ func (s *Store) EraseAccount(ctx context.Context, id string) error {
 		return fmt.Errorf("record a deleted account among the stored replies: %w", err)
 	}
 	wake.Notify(s.accountDeleted)
-	return s.eraseAccounts(ctx, []string{account})
+	return s.eraseAccounts(ctx, []string{account}, time.Time{})
 }
 
 // followDeletions erases the late replies of recently deleted accounts, until ctx ends. While there are no such accounts, it only waits.
@@ -82,11 +82,13 @@ func (s *Store) followDeletions(ctx context.Context) {
 	}
 }
 
-// eraseLateReplies repeats the erasure of the accounts that were deleted within maxAge, and reports whether there are any.
+// eraseLateReplies repeats the erasure of the accounts that were deleted within maxAge, and reports whether there are any. The
+// first erasure has taken the older replies. A row is dated before its commit, and by another node's clock, so the search has a margin.
 func (s *Store) eraseLateReplies(ctx context.Context, maxAge time.Duration) (hasAccounts bool) {
-	accounts, err := s.queryTexts(ctx, listDeletionsSQL, s.now().Add(-maxAge).UnixMicro())
+	deletedSince := s.now().Add(-maxAge)
+	accounts, err := s.queryTexts(ctx, listDeletionsSQL, deletedSince.UnixMicro())
 	if err == nil && len(accounts) > 0 {
-		err = s.eraseAccounts(ctx, accounts)
+		err = s.eraseAccounts(ctx, accounts, deletedSince.Add(-lateReplyWindow))
 	}
 	if err != nil && ctx.Err() == nil {
 		s.log.Error("cannot erase the stored replies of deleted accounts", "err", err)
@@ -94,14 +96,14 @@ func (s *Store) eraseLateReplies(ctx context.Context, maxAge time.Duration) (has
 	return len(accounts) > 0
 }
 
-// eraseAccounts takes the listed forms of the accounts' IDs.
-func (s *Store) eraseAccounts(ctx context.Context, accounts []string) error {
+// eraseAccounts takes the listed forms of the accounts' IDs. It may skip the replies that were stored before since.
+func (s *Store) eraseAccounts(ctx context.Context, accounts []string, since time.Time) error {
 	plain := slices.Clone(accounts)
 	for _, account := range accounts {
 		id, _ := tenancy.OriginalKey(account)
 		plain = append(plain, tagSubject(accountTagPrefix+id))
 	}
-	subjects, err := s.subjectsInAllTenants(ctx, plain)
+	subjects, err := s.subjectsInAllTenants(ctx, plain, since)
 	if err != nil {
 		return fmt.Errorf("find the stored replies of a deleted account: %w", err)
 	}
@@ -119,9 +121,9 @@ func (s *Store) eraseAccounts(ctx context.Context, accounts []string) error {
 }
 
 // subjectsInAllTenants returns the stored subjects that have rows to erase, and are one of plain with any tenant or none.
-func (s *Store) subjectsInAllTenants(ctx context.Context, plain []string) (all []string, _ error) {
+func (s *Store) subjectsInAllTenants(ctx context.Context, plain []string, since time.Time) (all []string, _ error) {
 	if s.db.Shared() && s.db.Tenant() != "" {
-		return s.queryTexts(ctx, subjectsByScanSQL, plain)
+		return s.queryTexts(ctx, subjectsByScanSQL, plain, since.UnixMicro())
 	}
 	for _, wanted := range plain {
 		subjects, err := s.queryTexts(ctx, subjectsInRangeSQL, wanted, wanted+tenancy.Separator, wanted+afterSeparator)
