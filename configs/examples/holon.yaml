@@ -379,7 +379,7 @@ gateway:
   #   for: []
   #     requests that the limit applies to; module:NAME, route:ID, service:NAME, write, read or anonymous; empty means all; a request counts against the first limit that matches
   #   by: client
-  #     how requests are grouped for counting; client means by API key, else by user, else by address; address means always by address
+  #     how requests are grouped for counting; client means by API key, else by user, else by address; address means always by address; tenant means all members of a tenant together, in addition to the first other limit that matches
   #rate_limits: []
   # routes to services that are not modules
   # a list, which only the file can set; each item has these settings:

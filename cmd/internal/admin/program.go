@@ -69,15 +69,7 @@ type RouteDescription struct {
 	SignInOptional bool     `json:"knows,omitempty"`
 	Roles          []string `json:"roles,omitempty"`
 	// Tenant is nil if the route has no rule for tenants.
-	Tenant *TenantRuleDescription `json:"tenant,omitempty"`
-}
-
-// TenantRuleDescription has the fields of contract.TenantRule.
-type TenantRuleDescription struct {
-	Param  string   `json:"param,omitempty"`
-	ByHost bool     `json:"by_host,omitempty"`
-	Roles  []string `json:"roles,omitempty"`
-	IsOpen bool     `json:"open,omitempty"`
+	Tenant *gatewaystatus.TenantRule `json:"tenant,omitempty"`
 }
 
 // TopicDescription describes a topic that a module publishes.
@@ -99,7 +91,7 @@ func DescribeRoutes(m kernel.Module, api *httpapi.API) []RouteDescription {
 		return out
 	}
 	if m.HTTP != nil {
-		rule := (*TenantRuleDescription)(httpapi.TenantRuleOrNil(m.HTTP.Tenant))
+		rule := (*gatewaystatus.TenantRule)(httpapi.TenantRuleOrNil(m.HTTP.Tenant))
 		for _, prefix := range m.HTTP.Prefixes() {
 			out = append(out, RouteDescription{Method: "*", Path: prefix, Public: m.HTTP.Access == web.Public, Tenant: rule})
 		}
@@ -115,7 +107,7 @@ func DescribeRoutes(m kernel.Module, api *httpapi.API) []RouteDescription {
 // DescribeRoute describes a route that a module declares in code.
 func DescribeRoute(r httpapi.RouteInfo) RouteDescription {
 	d := RouteDescription{Method: r.Method, Path: r.Path, Public: r.Access == web.Public, IdempotencyKey: r.Keyed, SignInOptional: r.Knows}
-	d.Tenant = (*TenantRuleDescription)(r.Tenant)
+	d.Tenant = (*gatewaystatus.TenantRule)(r.Tenant)
 	if r.Roles != "" {
 		d.Roles = strings.Split(r.Roles, ",")
 	}

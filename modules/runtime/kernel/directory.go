@@ -29,7 +29,8 @@ func Directory[D any](constructor any, adapt func(D) *httpapi.TenantDirectory) (
 		}
 		return nil
 	}
-	return wiring.List(wiring.ProvideAs[D](constructor), wiring.Contribute(Routes, surface), wiring.ProvideToGroup("runners,flatten", runners)), nil
+	return wiring.List(wiring.ProvideAs[D](constructor), wiring.Contribute(Routes, surface),
+		wiring.ProvideToGroup("runners,flatten", runners)), nil
 }
 
 // validateDirectories rejects a program with several directories of tenants.
@@ -41,7 +42,8 @@ func validateDirectories(all []Module) error {
 		}
 	}
 	if len(owners) > 1 {
-		return fmt.Errorf("modules %q and %q both have modules.TenantDirectory, but a program has one directory: remove the other", owners[0], owners[1])
+		return fmt.Errorf("modules %q and %q both have modules.TenantDirectory, but a program has one directory: remove the other",
+			owners[0], owners[1])
 	}
 	return nil
 }

@@ -52,7 +52,8 @@ func validateModules(all []Module) error {
 			}
 		}
 	}
-	return cmp.Or(validateHandlers(all), validateGrants(all), validateEvents(all), validateHeritage(all), validateTenants(all), validateDirectories(all))
+	return cmp.Or(validateHandlers(all), validateGrants(all), validateEvents(all), validateHeritage(all), validateTenants(all),
+		validateDirectories(all))
 }
 
 // hasNilEntry reports whether one of the lists in a module's declaration contains nil.

@@ -272,19 +272,7 @@ func writeSchedulesAndTimers(w io.Writer, m *admin.ModuleStatus) {
 }
 
 // formatAccess says who may use a route.
-func formatAccess(r admin.RouteDescription) string {
-	if r.Tenant == nil {
-		return formatSignIn(r)
-	}
-	tenant := "the host's tenant"
-	if r.Tenant.Param != "" {
-		tenant = "tenant {" + r.Tenant.Param + "}"
-	}
-	if r.Tenant.IsOpen {
-		return formatSignIn(r) + ", in " + tenant
-	}
-	return formatSignIn(r) + ", " + cmp.Or(strings.Join(r.Tenant.Roles, " or "), "member") + " of " + tenant
-}
+func formatAccess(r admin.RouteDescription) string { return r.Tenant.AddTo(formatSignIn(r)) }
 
 func formatSignIn(r admin.RouteDescription) string {
 	switch {

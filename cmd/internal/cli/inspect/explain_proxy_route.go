@@ -68,7 +68,7 @@ func (r *proxyRoute) writeTo(w io.Writer, request, dataDir string, now time.Time
 	if r.GRPC {
 		t.Row("  protocol", "gRPC: other requests get 415")
 	}
-	t.Row("  who may", r.formatAccess())
+	t.Row("  who may", r.Tenant.AddTo(r.formatAccess()))
 	t.Row("  rate limit", cmp.Or(r.RateLimit, "none"))
 	t.Row("  priority", r.Priority)
 	if r.Module != "" {

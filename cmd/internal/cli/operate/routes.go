@@ -142,6 +142,7 @@ func writeRoutes(l admin.RouteList, w io.Writer, now time.Time) error {
 		if len(r.Roles)+len(r.Scopes) > 0 {
 			access = strings.Join(slices.Concat(r.Roles, r.Scopes), ",")
 		}
+		access = r.Tenant.AddTo(access)
 		if len(r.Instances) == 0 {
 			t.Row(r.Name, methods, hosts, r.Path, access, strings.TrimSpace("nobody: "+r.Why), terminal.Dash, terminal.Dash, terminal.Dash, fmt.Sprint(r.Retried))
 		}

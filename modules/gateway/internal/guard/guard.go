@@ -126,8 +126,8 @@ func (g *Guard) AdmitMember(h http.Header, r *http.Request, route *httpapi.Route
 }
 
 // AdmitProxiedMember is like AdmitMember, for a module that is an http.Handler.
-func (g *Guard) AdmitProxiedMember(h http.Header, r *http.Request, c *routes.CompiledRoute, principal contract.Principal, tenant string) error {
-	return g.countForTenant(h, proxiedRequestDestination(c, proxiedRequestPriority(r, c, principal)), tenant)
+func (g *Guard) AdmitProxiedMember(h http.Header, r *http.Request, c *routes.CompiledRoute, member contract.Principal, tenant string) error {
+	return g.countForTenant(h, proxiedRequestDestination(c, proxiedRequestPriority(r, c, member)), tenant)
 }
 
 func (g *Guard) countForTenant(h http.Header, dest *requestDestination, tenant string) error {

@@ -127,7 +127,7 @@ func (f *forwarder) withCancellation(r *http.Request, st *requestState) (context
 	if st.upstream.isStream {
 		stopOnDrain = httpapi.OnDrain(r.Context(), func() { cancel(errGatewayStopping) })
 	}
-	stopReauthorizing := f.authorizer.reauthorize(r, st.tenantAccess, cancel)
+	stopReauthorizing := f.authorizer.reauthorize(r, st, cancel)
 	if body := st.upstream.body; body != nil {
 		body.idleTimer = st.idleTimer
 	}

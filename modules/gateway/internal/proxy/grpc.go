@@ -86,7 +86,7 @@ func (c *grpcCall) serve(w http.ResponseWriter, r *http.Request, admission Admis
 	case c.upstream.isStream:
 		defer httpapi.OnDrain(r.Context(), func() { cancel(errGatewayStopping) })()
 	}
-	defer f.authorizer.reauthorize(r, c.state.tenantAccess, stop)()
+	defer f.authorizer.reauthorize(r, &c.state, stop)()
 	c.response = callWriter{ResponseWriter: w, call: c}
 	c.forward(w, r.WithContext(ctx))
 }

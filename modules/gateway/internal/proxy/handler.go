@@ -220,17 +220,20 @@ func checkPermissions(c *routes.CompiledRoute, principal contract.Principal) err
 	return nil
 }
 
-// reauthorize repeats the authorization periodically until stop is called, and calls cancel if the caller has lost access. access may
-// be nil.
-func (a *authorizer) reauthorize(r *http.Request, access *httpapi.TenantAccess, cancel func(why error)) (stop func()) {
+// reauthorize repeats the authorization periodically until stop is called, and calls cancel if the caller has lost access.
+func (a *authorizer) reauthorize(r *http.Request, st *requestState, cancel func(why error)) (stop func()) {
 	onLost := func(err error) { cancel(&accessRevokedError{err}) }
-	switch {
-	case access == nil:
+	if st.tenantAccess == nil {
 		return a.recheckToken(r, onLost)
-	case access.HasKey():
-		return access.Watch(onLost)
 	}
-	stopToken, stopMembership := a.recheckToken(r, onLost), access.Watch(onLost)
+	// An outage does not end a write before its response begins, because 503 would promise that nothing was done. A request holds its slot
+	// until then.
+	isWrite := r.Method != http.MethodGet
+	stopMembership := st.tenantAccess.Watch(func() bool { return isWrite && !st.slotReleased.Load() }, onLost)
+	if st.tenantAccess.HasKey() {
+		return stopMembership
+	}
+	stopToken := a.recheckToken(r, onLost)
 	return func() {
 		stopToken()
 		stopMembership()

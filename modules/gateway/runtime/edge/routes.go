@@ -97,8 +97,8 @@ func (r *Routes) load(to Routing) (Diff, error) {
 	if err != nil {
 		return Diff{}, err
 	}
-	err = errors.Join(
-		r.validateRateLimits(to.Limits, table), checkPorts(context.Background(), r.ports, table), r.roles.refuseOthers(r.api.Routes(), table))
+	err = errors.Join(r.validateRateLimits(to.Limits, table), checkPorts(context.Background(), r.ports, table),
+		r.roles.refuseOthers(r.api.Routes(), table))
 	if err != nil {
 		return Diff{}, err
 	}
@@ -136,7 +136,7 @@ func (r *Routes) validateRateLimits(limits []guard.Rule, table *routes.Table) er
 	for i, limit := range limits {
 		if limit.ByTenant && r.api.Tenants() == nil {
 			errs = append(errs, configs.Invalid("gateway."+configs.Item("rate_limits", i)+".by",
-				"is tenant, but the program has no directory of tenants: count by client, or add the module org or modules.TenantDirectory"))
+				"is tenant, but the program has no directory of tenants: count by client, or add orgfx.Module()"))
 			continue
 		}
 		known := r.selectableNames(table, limit.ByTenant)

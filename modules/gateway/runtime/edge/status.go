@@ -33,6 +33,7 @@ func (r *Routes) List() []gatewaystatus.RouteState {
 		out = append(out, gatewaystatus.RouteState{Name: c.Name, Hosts: c.Hosts, Methods: c.Methods, Path: c.Path, Module: module, Service: service,
 			Handler: c.ToHandler, GRPC: c.GRPC, Own: c.Implicit, Auth: access, Scope: c.APIKeyScope(),
 			RateLimit: r.guard.RateLimitNames(c), Priority: c.Priority, Roles: c.Roles, Scopes: c.Scopes,
+			Tenant:  (*gatewaystatus.TenantRule)(c.Tenant),
 			Retried: s.Retried, Ejected: s.Ejected, Limited: r.guard.RateLimitedCount(c.Name), Shed: r.guard.OverloadRejectionCount(c.APIKeyScope()), Instances: s.Instances, Why: s.Why})
 	}
 	return out

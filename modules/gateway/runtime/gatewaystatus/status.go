@@ -2,6 +2,8 @@
 package gatewaystatus
 
 import (
+	"cmp"
+	"strings"
 	"time"
 
 	"holon/transport/runtime/http/routestats"
@@ -44,6 +46,8 @@ type RouteState struct {
 	Priority  string   `json:"priority"`
 	Roles     []string `json:"roles,omitempty"`
 	Scopes    []string `json:"scopes,omitempty"`
+	// Tenant is nil unless the route leads to a handler module with a rule for tenants.
+	Tenant *TenantRule `json:"tenant,omitempty"`
 	// These fields count events on the route. Retried counts retried requests. Ejected counts how often a failing instance was taken
 	// out of rotation. Both reset when the route's upstreams change. Limited counts rejections by a rate limit since the gateway
 	// started, and Shed counts rejections because of overload.
@@ -54,6 +58,29 @@ type RouteState struct {
 	Instances []Instance `json:"instances,omitempty"`
 	// Why explains why the route has no instance.
 	Why string `json:"why,omitempty"`
+}
+
+// TenantRule has the fields of contract.TenantRule.
+type TenantRule struct {
+	Param  string   `json:"param,omitempty"`
+	ByHost bool     `json:"by_host,omitempty"`
+	Roles  []string `json:"roles,omitempty"`
+	IsOpen bool     `json:"open,omitempty"`
+}
+
+// AddTo adds the rule to a text that says who may use a route. r may be nil.
+func (r *TenantRule) AddTo(access string) string {
+	if r == nil {
+		return access
+	}
+	tenant := "the host's tenant"
+	if r.Param != "" {
+		tenant = "tenant {" + r.Param + "}"
+	}
+	if r.IsOpen {
+		return access + ", in " + tenant
+	}
+	return access + ", " + cmp.Or(strings.Join(r.Roles, " or "), "member") + " of " + tenant
 }
 
 // Instance is one instance of a service, as a gateway sees it.

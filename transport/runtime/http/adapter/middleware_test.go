@@ -17,7 +17,8 @@ func TestHealthChecksSkipMiddleware(t *testing.T) {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTooManyRequests) })
 	}
 	a := adapter.New(adapter.Params{Log: slog.New(slog.DiscardHandler)})
-	require.NoError(t, a.Register("shop", adapter.Wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), "", false, refuse), "/up"))
+	handler := adapter.Wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), "", false, refuse)
+	require.NoError(t, a.Register("shop", handler, "/up"))
 	a.Serve("shop")
 	a.StartChecks(nil)
 	defer a.StopChecks()

@@ -278,7 +278,8 @@ func BenchmarkShortRequest(b *testing.B) {
 	for name, tenant := range map[string]tenancy.Name{"not kept": "", "kept": tenantName} {
 		b.Run(name, func(b *testing.B) {
 			a := adapter.New(adapter.Params{Log: slog.New(slog.DiscardHandler)})
-			handler := adapter.Wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), tenant, false, middlewareFunc(admit).wrap)
+			doNothing := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+			handler := adapter.Wrap(doNothing, tenant, false, middlewareFunc(admit).wrap)
 			require.NoError(b, a.Register("shop", handler, ""))
 			a.Serve("shop")
 			r := newGet()

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
@@ -165,16 +166,21 @@ func (ch *routeChain) rateLimitPublicRoute(c huma.Context, next func(huma.Contex
 
 // authenticateToken returns the principal of a token. If ctx has no deadline yet, the route's timeout limits the check.
 func (ch *routeChain) authenticateToken(ctx context.Context, header []string) (contract.Principal, error) {
-	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, ch.route.Timeout)
-		defer cancel()
-	}
+	ctx, cancel := withDefaultTimeout(ctx, ch.route.Timeout)
+	defer cancel()
 	principal, err := ch.conventions.authenticateToken(ctx, ch.authenticator(ctx), header)
 	if err != nil {
 		return contract.Principal{}, err // an Authenticator may return an unverified principal with its error
 	}
 	return principal, nil
+}
+
+// withDefaultTimeout is like context.WithTimeout, unless ctx has a deadline already.
+func withDefaultTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if _, hasDeadline := ctx.Deadline(); hasDeadline {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, timeout)
 }
 
 // applyLimits returns an error if the caller has exceeded its rate limit, or if its API key does not permit the route. Params.Guard

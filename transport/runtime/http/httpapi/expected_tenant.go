@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"net/http"
 	"net/url"
 
@@ -19,13 +20,20 @@ var errOtherTenant = status.New(status.Conflict, "other_tenant", "the request is
 // the outer middleware has set.
 func RequireExpectedTenant(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if expected := r.Header[expectedTenantHeader]; len(expected) > 0 {
-			id, err := url.PathUnescape(expected[0])
-			if err != nil || id != tenancy.NameOf(r.Context()).Of(r.Context()).ID {
-				WriteProblem(w, r, errOtherTenant)
-				return
-			}
+		if expectsOtherTenant(r.Context(), r.Header, tenancy.NameOf(r.Context())) {
+			WriteProblem(w, r, errOtherTenant)
+			return
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// expectsOtherTenant reports whether a request's header names another tenant than ctx has.
+func expectsOtherTenant(ctx context.Context, h http.Header, name tenancy.Name) bool {
+	expected := h[expectedTenantHeader]
+	if len(expected) == 0 {
+		return false
+	}
+	id, err := url.PathUnescape(expected[0])
+	return err != nil || id != name.Of(ctx).ID
 }

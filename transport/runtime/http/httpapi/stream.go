@@ -35,7 +35,7 @@ func AddStream[In any](t *RouteTable, r Route, fn func(context.Context, *In) (ht
 			defer end()
 			access := tenantAccessOf(ctx)
 			if access != nil {
-				defer access.Watch(func(error) { end() })()
+				defer access.Watch(nil, func(error) { end() })()
 			}
 			if principal.Subject != "" && !access.HasKey() {
 				defer RecheckAccess(req.Context(), t.chains.newAccessCheck(principal, req.Header.Values("Authorization")), func(error) { end() })()

@@ -50,7 +50,7 @@ func (a *TenantAccess) Admit(ctx context.Context, w http.ResponseWriter, caller 
 ) (context.Context, error) {
 	a.query.Caller = caller
 	a.admittedAt = time.Now()
-	limited, cancel := context.WithTimeout(ctx, timeout)
+	limited, cancel := withDefaultTimeout(ctx, timeout)
 	defer cancel()
 	m, err := a.gate.find(limited, a.query)
 	if err != nil {
@@ -63,6 +63,9 @@ func (a *TenantAccess) Admit(ctx context.Context, w http.ResponseWriter, caller 
 	a.admitted = m
 	SetTenant(w, m.Tenant.ID)
 	ctx = m.Tenant.With(ctx)
+	if expectsOtherTenant(ctx, a.request.Header, a.gate.directory.Name) { // a shared module has no RequireExpectedTenant
+		return nil, errOtherTenant
+	}
 	if !m.IsMember {
 		return ctx, nil
 	}

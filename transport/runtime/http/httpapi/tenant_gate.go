@@ -124,20 +124,27 @@ func (g *TenantGate) find(ctx context.Context, q TenantQuery) (Membership, error
 		m, err = g.directory.Find(ctx, q)
 		return err
 	})
-	switch code := status.CodeOf(err); {
-	case err == nil && (!m.IsMember || q.Caller.Anonymous()):
-		return Membership{Tenant: m.Tenant}, nil
-	case err == nil:
-		return m, nil
-	case errors.Is(ctx.Err(), context.Canceled):
-		return Membership{}, status.From(ctx.Err())
-	case code == status.NotFound:
+	switch {
+	case status.CodeOf(err) == status.NotFound:
 		return Membership{}, errTenantNotFound
-	case code != status.Unavailable && ctx.Err() == nil:
-		g.log.ErrorContext(ctx, "the directory of tenants failed", "err", err,
-			"hint", "return status.NotFound for an unknown tenant, and status.Unavailable for an outage")
+	case err != nil:
+		return Membership{}, g.outageError(ctx, err)
+	case !m.IsMember || q.Caller.Anonymous():
+		return Membership{Tenant: m.Tenant}, nil
 	}
-	return Membership{}, errTenantUnchecked.WithCause(err)
+	return m, nil
+}
+
+// outageError returns the client's error for a call of the directory that has not decided. It logs a cause that may be a bug.
+func (g *TenantGate) outageError(ctx context.Context, cause error) error {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return status.From(ctx.Err())
+	}
+	if ctx.Err() == nil && status.CodeOf(cause) != status.Unavailable {
+		g.log.ErrorContext(ctx, "the directory of tenants failed", "err", cause,
+			"hint", "return status.NotFound for an unknown tenant, Unauthenticated for an invalid key, and Unavailable for an outage")
+	}
+	return errTenantUnchecked.WithCause(cause)
 }
 
 // recoverAsError calls the directory. A stream does that in a timer's goroutine, where a panic would end the process.

@@ -48,20 +48,24 @@ func (a *TenantAccess) clientAddr() netip.Addr {
 	return a.gate.clientAddr(a.request)
 }
 
-// authenticateKey protects the gateway from mistakes in the directory's AuthenticateKey. Its errors are from classifyAuthError.
+// authenticateKey protects the gateway from mistakes in the directory's AuthenticateKey.
 func (g *TenantGate) authenticateKey(ctx context.Context, token string) (p contract.Principal, isOwn bool, err error) {
 	err = recoverAsError(func() (err error) {
 		p, isOwn, err = g.directory.AuthenticateKey(ctx, token)
 		return err
 	})
-	if err == nil && !isOwn {
+	switch {
+	case isAuthRefusal(err):
+		return contract.Principal{}, true, err
+	case status.CodeOf(err) == status.NotFound:
+		return contract.Principal{}, true, errInvalidToken.WithCause(err)
+	case err != nil:
+		return contract.Principal{}, true, g.outageError(ctx, err)
+	case !isOwn:
 		return contract.Principal{}, false, nil
-	}
-	if err == nil && (p.Subject == "" || p.Key == "" || p.Module()) {
-		err = fmt.Errorf("the directory's AuthenticateKey returned the Subject %q and the Key %q: set both, and name no module", p.Subject, p.Key)
-	}
-	if err != nil {
-		return contract.Principal{}, true, classifyAuthError(ctx, g.log, err)
+	case p.Subject == "" || p.Key == "" || p.Module():
+		err = fmt.Errorf("AuthenticateKey returned the Subject %q and the Key %q: set both, and name no module", p.Subject, p.Key)
+		return contract.Principal{}, true, g.outageError(ctx, err)
 	}
 	return contract.Principal{Subject: p.Subject, Key: p.Key, Scopes: p.Scopes}, true, nil
 }

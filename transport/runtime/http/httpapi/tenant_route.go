@@ -106,6 +106,7 @@ func documentTenantParam(op *huma.Operation, name string) {
 	if slices.ContainsFunc(op.Parameters, func(p *huma.Param) bool { return p.In == "path" && p.Name == name }) {
 		return
 	}
-	param := &huma.Param{Name: name, In: "path", Required: true, Description: "Names the tenant.", Schema: &huma.Schema{Type: huma.TypeString}}
+	text := &huma.Schema{Type: huma.TypeString}
+	param := &huma.Param{Name: name, In: "path", Required: true, Description: "Names the tenant.", Schema: text}
 	op.Parameters = slices.Insert(op.Parameters, 0, param)
 }

@@ -14,15 +14,23 @@ const membershipInterval = time.Second
 
 var errMembershipLost = status.New(status.PermissionDenied, "tenant_lost", "the caller has lost the membership or a role in the tenant")
 
-// Watch checks each second that the caller still has all that Admit has found. If not, or if the directory cannot say, it calls onLost
-// once. stop ends the checks, and waits for a running one.
-func (a *TenantAccess) Watch(onLost func(error)) (stop func()) {
+// Watch checks each second that the caller still has all that Admit has found, and calls onLost if not. It also calls onLost if the
+// directory cannot say, unless mustFinish returns true. mustFinish may be nil, and onLost may be called several times.
+//
+// stop ends the checks, and waits for a running one.
+func (a *TenantAccess) Watch(mustFinish func() bool, onLost func(error)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(a.request.Context()))
 	done := make(chan struct{})
 	// Most requests end before the first check, and so need no goroutine.
 	first := time.AfterFunc(time.Until(a.admittedAt.Add(membershipInterval)), func() {
 		defer close(done)
-		a.checkUntilLost(ctx, onLost)
+		a.checkUntilLost(ctx, func(err error) bool {
+			if isAuthOutage(err) && mustFinish != nil && mustFinish() {
+				return false
+			}
+			onLost(err)
+			return true
+		})
 	})
 	return func() {
 		cancel()
@@ -32,17 +40,15 @@ func (a *TenantAccess) Watch(onLost func(error)) (stop func()) {
 	}
 }
 
-func (a *TenantAccess) checkUntilLost(ctx context.Context, onLost func(error)) {
+// checkUntilLost passes each failure of a check to end, until that reports that it has ended the request.
+func (a *TenantAccess) checkUntilLost(ctx context.Context, end func(error) bool) {
 	ticker := time.NewTicker(membershipInterval)
 	defer ticker.Stop()
 	for {
-		overdue := time.AfterFunc(membershipInterval, func() { onLost(errTenantUnchecked) }) // even if the directory ignores its context
+		overdue := time.AfterFunc(membershipInterval, func() { end(errTenantUnchecked) }) // even if the directory ignores its context
 		err := a.checkAgain(ctx)
-		if !overdue.Stop() || ctx.Err() != nil {
-			return
-		}
-		if err != nil {
-			onLost(err)
+		overdue.Stop()
+		if ctx.Err() != nil || (err != nil && end(err)) {
 			return
 		}
 		select {
