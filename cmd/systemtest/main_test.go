@@ -18,6 +18,7 @@ import (
 	"holon/cmd/systemtest/testdata/billing"
 	"holon/cmd/systemtest/testdata/calc"
 	"holon/cmd/systemtest/testdata/clinic"
+	"holon/cmd/systemtest/testdata/hospital"
 	"holon/cmd/systemtest/testdata/jobprogram"
 	"holon/cmd/systemtest/testdata/library"
 	"holon/cmd/systemtest/testdata/loans"
@@ -93,6 +94,7 @@ func TestMain(m *testing.M) {
 		"library":           func() { os.Exit(library.Main()) },
 		"holon-billing":     func() { os.Exit(billing.Program().Main()) },
 		"holon-clinic":      func() { os.Exit(clinic.Main(testedProgram.Version)) },
+		"holon-hospital":    func() { os.Exit(hospital.Program().Main()) },
 		"holon-nested":      runAs(programWithNestedRequest()),
 		"holon-changing":    runChangingShop,
 		"holon-workshop":    func() { os.Exit(workshop.Main(testedProgram.Version)) },

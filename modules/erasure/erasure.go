@@ -74,5 +74,6 @@ func (e *Eraser) Status(ctx context.Context) (Status, error) {
 }
 
 func statusOf(r erasure.Report, err error) (Status, error) {
-	return Status{IsComplete: r.State == erasure.StateComplete, WaitingFor: r.WaitingFor, RequestedAt: r.RequestedAt, CompletedAt: r.CompletedAt}, err
+	isComplete := r.State == erasure.StateComplete
+	return Status{IsComplete: isComplete, WaitingFor: r.WaitingFor, RequestedAt: r.RequestedAt, CompletedAt: r.CompletedAt}, err
 }

@@ -80,6 +80,19 @@ func TestReplicaThatMissedAnErasureRepeatsIt(t *testing.T) {
 	p.requireErased()
 }
 
+func TestReplicaLooksForErasuresWhileItRenewsItsLease(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	var bill running
+	modulestest.Start(t, onPostgres, []modules.Module{newModule("bill", &bill)})
+	require.Eventually(t, func() bool {
+		var isCombined bool
+		err := bill.db.QueryRowContext(clinic.All(t.Context()), `SELECT count(*) > 0 FROM pg_stat_activity WHERE datname = current_database()
+			AND pid <> pg_backend_pid() AND query ~ 'INSERT INTO \S+holon_nodes.*sum\(checksum\)'`).Scan(&isCombined)
+		return err == nil && isCombined
+	}, time.Minute, 20*time.Millisecond)
+}
+
 // awaitNotesOfBill waits without asking for the status, which would make the module read its record.
 func (p *program) awaitNotesOfBill(want ...string) {
 	p.t.Helper()

@@ -60,6 +60,9 @@ func DescribeFailingWork(w failingwork.Work) (text, command string) {
 	case failingwork.Mails:
 		text = w.Name + " cannot send " + terminal.Plural(w.Count, "mail", "mails")
 		command = "user mail"
+	case failingwork.Erasures:
+		text = w.Name + " cannot finish " + terminal.Plural(w.Count, "erasure", "erasures")
+		command = "tenants erasures"
 	case failingwork.UndoneRuns:
 		text = runs + " undone after a failure"
 		command = "flows ls --status undone"

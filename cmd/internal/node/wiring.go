@@ -209,6 +209,7 @@ func (p *nodeComponents) newAdminAPI(peers admin.PeerClient, probes *adminapi.Pr
 		Registry:     services,
 		Requests:     &adminapi.RequestHandler{Node: name, Store: timelines, Recorder: g.Recorder, View: net.cluster.View, Auth: auth},
 		Restart:      &adminapi.RestartHandler{Node: name, Host: g.Host, Control: p.moduleControl, Ready: p.state.Ready, HoldBackups: p.backups.TryPauseBackups, Log: p.log},
+		Erasures:     &adminapi.ErasureHandler{Eraser: g.Host.Eraser()},
 		Flows:        &adminapi.FlowHandler{FlowAdmin: g.Host.Flows, Auth: auth},
 		Schedules:    &adminapi.ScheduleHandler{Host: g.Host},
 		Users:        &adminapi.UserHandler{Users: g.AdminClients.users, Accounts: g.AdminClients.accounts, Mail: g.AdminClients.mail, Customers: g.AdminClients.customers},

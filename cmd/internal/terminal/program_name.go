@@ -8,8 +8,8 @@ import (
 
 // BuiltInCommands lists the top-level commands of every program. ReplaceProgramName replaces "holon" only in front of one of them.
 var BuiltInCommands = strings.Fields(`apikey backup canary chaos check cluster compact completion config console db demo describe dev drain events explain
-	fleet-node flows get health help log-level man mcp members meter move new openapi org registry requests restart restore routes run schedules services token top undrain
-	user version why-not-ready`)
+	fleet-node flows get health help log-level man mcp members meter move new openapi org registry requests restart restore routes
+	run schedules services tenants token top undrain user version why-not-ready`)
 
 const quotedTextPattern = `"(?:[^"\\\n]|\\.)*"`
 

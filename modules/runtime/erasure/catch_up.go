@@ -19,11 +19,7 @@ const (
 )
 
 // CatchUp learns the erasures that the module lacks, from the modules that respond soon. After Start, it keeps trying the others.
-func (p *Participant) CatchUp(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
-	defer cancel()
-	p.compare(ctx)
-}
+func (p *Participant) CatchUp(ctx context.Context) { p.compare(ctx, catchUpTimeout) }
 
 func (p *Participant) keepComparing(ctx context.Context) {
 	for retries := 0; ; retries++ {
@@ -35,15 +31,19 @@ func (p *Participant) keepComparing(ctx context.Context) {
 		if wake.Sleep(ctx, wake.Jitter(delay)) != nil {
 			return
 		}
-		p.compare(ctx)
+		p.compare(ctx, requestTimeout)
 	}
 }
 
-// compare learns the erasures of the modules in p.uncompared, and leaves those there that have not responded. If their records are the
-// same as this module's, it uses no database.
-func (p *Participant) compare(ctx context.Context) {
+// compare learns the erasures of the modules in p.uncompared, and leaves those there that have not responded in time. If their
+// records are the same as this module's, it uses no database.
+func (p *Participant) compare(ctx context.Context, timeout time.Duration) {
+	listCtx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	checksum := p.memory.sharedChecksum()
-	lists := forEachModule(p.uncompared, func(module string) result { return p.hub.list(ctx, contract.Caller(p.module), module, checksum) })
+	lists := forEachModule(p.uncompared, func(module string) result {
+		return p.hub.list(listCtx, contract.Caller(p.module), module, checksum)
+	})
 	var news []records.Erasure
 	var unreached []string
 	for _, list := range lists {
@@ -57,8 +57,6 @@ func (p *Participant) compare(ctx context.Context) {
 		}
 	}
 	if news != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout) // a silent module may have used up the time
-		defer cancel()
 		if err := p.reload(ctx, news...); err != nil {
 			p.log.Warn("cannot record the erasures that other modules know, trying again", "err", err)
 			return

@@ -17,7 +17,7 @@
 //
 // A restore takes a module's record back together with its rows. At its start, and now and then, each module compares a checksum of its
 // records with those of the others, and learns what it lacks (catch_up.go). It then finds that it has not done the steps. A node also
-// keeps the records in memory, and writes them back if PostgreSQL loses them while it runs (memory.go).
+// keeps the records in memory, and writes them back if PostgreSQL loses them while it runs (updates.go).
 //
 // # Replicas
 //

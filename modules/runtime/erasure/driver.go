@@ -15,6 +15,32 @@ import (
 // retryBackoff paces a step that fails, and the attempts to reach a module. A module that ends a step tells the others at once.
 var retryBackoff = wake.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 
+// wakeDriver tells the driver of a record that it has changed. It starts the driver if the record needs one.
+func (p *Participant) wakeDriver(r records.Record) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch changed := p.drivers[r.Tenant]; {
+	case changed != nil:
+		wake.Notify(changed)
+	case p.spawn != nil && !r.IsFinished():
+		changed = make(chan struct{}, 1)
+		p.drivers[r.Tenant] = changed
+		p.spawn(func(ctx context.Context) { p.drive(ctx, r.Tenant, changed) })
+	}
+}
+
+// removeFinishedDriver reports whether a tenant's driver must end. A later change of the record then starts another.
+func (p *Participant) removeFinishedDriver(tenant string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.memory.record(tenant).IsFinished() {
+		return false
+	}
+	delete(p.drivers, tenant)
+	p.memory.setActivity(tenant, activity{})
+	return true
+}
+
 // drive works on a tenant's erasure until it is finished, or ctx ends. changed receives when the record has changed.
 func (p *Participant) drive(ctx context.Context, tenant string, changed <-chan struct{}) {
 	for retries := 0; ctx.Err() == nil && !p.removeFinishedDriver(tenant); {

@@ -62,7 +62,8 @@ func (e *Eraser) TenantOf(ctx context.Context) (string, error) {
 	return tenant.ID, nil
 }
 
-var errNoTenants = status.New(status.Conflict, "no_tenants", "this program has no tenants: it lacks modules.Tenant, or a module with a database")
+var errNoTenants = status.New(status.Conflict, "no_tenants",
+	"this program has no tenants: it lacks modules.Tenant, or a module with a database")
 
 // validate rejects a use of the eraser that cannot work.
 func (e *Eraser) validate(ctx context.Context, tenant string) error {

@@ -92,5 +92,6 @@ func TestFormOfARequest(t *testing.T) {
 	e := records.Erasure{Tenant: "acme", Sweep: 1, Step: records.Complete, Export: records.ExportOver, RequestedAt: 3, CompletedAt: 4}
 	data, err := json.Marshal(request{Operation: opMerge, Erasure: e})
 	require.NoError(t, err)
-	require.JSONEq(t, `{"op":"merge","erasure":{"tenant":"acme","sweep":1,"step":5,"export":2,"requested_at":3,"completed_at":4}}`, string(data))
+	const want = `{"op":"merge","erasure":{"tenant":"acme","sweep":1,"step":5,"export":2,"requested_at":3,"completed_at":4}}`
+	require.JSONEq(t, want, string(data))
 }

@@ -113,7 +113,8 @@ var closingPoll = wake.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 func (e *Eraser) ExportAndErase(ctx context.Context, tenant string, w io.Writer) (Report, error) {
 	if keyscope.InJob(ctx) || callctx.CauseOf(ctx) != "" {
 		return Report{}, status.New(status.Internal, "export_in_job",
-			"ExportAndErase waits for the tenant's jobs and steps, so it cannot run in one: call it from a request or a worker, or call Export and Erase")
+			"ExportAndErase waits for the tenant's jobs and steps, so it cannot run in one: "+
+				"call it from a request or a worker, or call Export and Erase")
 	}
 	report, err := e.Request(ctx, Request{Tenant: tenant, Export: AwaitExport})
 	for polls := 0; err == nil && report.AwaitsClosing(); polls++ {

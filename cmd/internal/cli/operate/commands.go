@@ -12,6 +12,6 @@ func Commands(e program.CommandEnvironment) []*cobra.Command {
 	return []*cobra.Command{
 		newDrainCommand(e), newUndrainCommand(e), newRestartCommand(e), newMoveCommand(e), newCanaryCommand(e),
 		cmdutil.RequireModules(e, newRoutesCommand(e), "gateway"),
-		newLogLevelCommand(e), newConfigCommand(e), newClusterCommand(e), newTokenCommand(e),
+		newLogLevelCommand(e), newConfigCommand(e), newClusterCommand(e), newTokenCommand(e), newTenantsCommand(e),
 	}
 }

@@ -31,6 +31,7 @@ type API struct {
 	Canary       *CanaryHandler
 	Cluster      *ClusterHandler
 	Drain        *DrainHandler
+	Erasures     *ErasureHandler
 	Events       *EventHandler
 	EventTail    *EventTailHandler
 	EventChanges *EventChangeHandler
@@ -74,6 +75,7 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("POST /backup", a.Auth.commandHandler("backup", jsonCommand(a.Backup)))
 	a.Users.mount(mux, a.Auth)
 	a.Orgs.mount(mux, a.Auth)
+	a.Erasures.mount(mux, a.Auth)
 	a.Auth.mountConsoleSignIn(mux)
 	a.mountForwardableRoutes(mux, forward)
 	mux.HandleFunc("GET /nodes/{node}/{path...}", forward.serveHTTP)
