@@ -31,7 +31,9 @@ func TestChildrenFirst(t *testing.T) {
 		}
 		groups := childrenFirst(children)
 		require.Len(t, slices.Concat(groups...), size)
-		placeOf := func(node int) int { return slices.IndexFunc(groups, func(g []int) bool { return slices.Contains(g, node) }) }
+		placeOf := func(node int) int {
+			return slices.IndexFunc(groups, func(g []int) bool { return slices.Contains(g, node) })
+		}
 		for a := range size {
 			for b := range size {
 				require.Equal(t, reaches[a][b] && reaches[b][a], placeOf(a) == placeOf(b), children)
