@@ -300,6 +300,15 @@ func (d *DB) submit(ctx context.Context, r *write.Request) error {
 	return d.gate.Submit(ctx, r, d.engine)
 }
 
+// EmptyJournal removes deleted data from SQLite's journal; the file itself never keeps any. The writer does that before its next write. If a
+// read or a backup still uses the journal, it tries again until it succeeds. On PostgreSQL, EmptyJournal does nothing.
+func (d *DB) EmptyJournal(ctx context.Context) error {
+	if d.sqlite == nil {
+		return nil
+	}
+	return d.gate.WhileOpen(func() error { return d.sqlite.EmptyJournal(ctx) })
+}
+
 // Follow starts to track which pages of the open SQLite file change, for example for a continuous backup.
 //
 // If resumeToken is empty, all pages count as changed at first. To resume after a restart, pass the token from Changes.Closed. The

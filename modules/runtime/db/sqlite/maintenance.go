@@ -47,6 +47,17 @@ type checkpointer struct {
 	failures int
 	// nearFull is set while checkpoints run more often because the disk is nearly full.
 	nearFull bool
+	// mustEmpty is set from a call of Engine.EmptyJournal until that has succeeded.
+	mustEmpty bool
+}
+
+// EmptyJournal implements moduledb.DB.EmptyJournal.
+func (e *Engine) EmptyJournal(ctx context.Context) error {
+	return e.writeOwnTables(write.MarkFreeing(ctx), func(context.Context, sqlconn.DBTX) error { // it runs on the writer's goroutine
+		e.writer.checkpointer.mustEmpty = true
+		e.writer.checkpointer.nextCheck = time.Time{}
+		return nil
+	})
 }
 
 // truncateJournal checkpoints and empties the journal at Close, so that the database file is complete by itself. A failure is only
@@ -83,7 +94,8 @@ func (c *checkpointer) limitJournalSize(ctx context.Context, now time.Time) {
 		return
 	}
 	c.nextCheck = now.Add(sizeCheckInterval)
-	if sqlitefile.FileSize(c.journalPath) <= sqlitefile.MaxJournalSize || c.file.openSnapshots.Load() > 0 || c.file.corruption.Load() != nil {
+	isDue := c.mustEmpty || sqlitefile.FileSize(c.journalPath) > sqlitefile.MaxJournalSize
+	if !isDue || c.file.openSnapshots.Load() > 0 || c.file.corruption.Load() != nil {
 		return
 	}
 	wait := restartBackoff.Delay(c.failures)
@@ -93,6 +105,7 @@ func (c *checkpointer) limitJournalSize(ctx context.Context, now time.Time) {
 	}
 	if !busy && err == nil {
 		c.failures = 0
+		c.mustEmpty = false
 		return
 	}
 	c.failures++
@@ -105,8 +118,12 @@ func (c *checkpointer) checkpointAndRestartWAL(ctx context.Context, wait time.Du
 	if err := c.setBusyTimeout(ctx, wait); err != nil {
 		return false, err
 	}
+	mode := "RESTART"
+	if c.mustEmpty {
+		mode = "TRUNCATE"
+	}
 	var inJournal, moved int
-	err = c.conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(RESTART)").Scan(&busy, &inJournal, &moved)
+	err = c.conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint("+mode+")").Scan(&busy, &inJournal, &moved)
 	return busy, cmp.Or(err, c.setBusyTimeout(ctx, sqlitefile.BusyTimeout))
 }
 

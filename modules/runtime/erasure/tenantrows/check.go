@@ -36,6 +36,19 @@ func (s *schema) check(ctx context.Context) error {
 	return s.refuse(gaps)
 }
 
+// checkFor also refuses an ID that a column cannot tell from another.
+func (s *schema) checkFor(ctx context.Context, id string) error {
+	if err := s.check(ctx); err != nil {
+		return err
+	}
+	for _, t := range s.owned {
+		if _, _, err := s.find(ctx, t, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // refuse returns nil if there is no gap.
 func (s *schema) refuse(gaps []string) error {
 	if len(gaps) == 0 {

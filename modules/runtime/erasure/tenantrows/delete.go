@@ -39,13 +39,8 @@ func Delete(ctx context.Context, db *moduledb.DB, id string) (rows int64, err er
 	if err != nil {
 		return 0, err
 	}
-	if err := s.check(ctx); err != nil {
+	if err := s.checkFor(ctx, id); err != nil {
 		return 0, err
-	}
-	for _, t := range s.owned { // an ID that a column cannot keep apart is refused before any row goes
-		if _, _, err := s.find(ctx, t, id); err != nil {
-			return 0, err
-		}
 	}
 	d := deletion{schema: s, id: id}
 	if err := d.empty(ctx, groupsOf(s.owned)); err != nil {

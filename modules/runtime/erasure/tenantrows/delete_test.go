@@ -151,6 +151,8 @@ func TestIDIsComparedInTheColumnsType(t *testing.T) {
 		for _, id := range []string{"007", upperUUID} {
 			_, err := tenantrows.Delete(t.Context(), m.db, id)
 			requireConflict(t, err, "unclear_owner")
+			_, _, err = tenantrows.Export(t.Context(), m.db, id, "", 1)
+			requireConflict(t, err, "unclear_owner")
 		}
 		require.EqualValues(t, 2, m.delete("7"))
 		require.EqualValues(t, 1, m.delete(uuid))

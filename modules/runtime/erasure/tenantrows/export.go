@@ -5,18 +5,29 @@ import (
 	"database/sql"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"holon/modules/runtime/db/moduledb"
+	"holon/modules/runtime/db/sqlrows"
 	"holon/transport/status"
 )
 
-// A query of an export reads minQueryRows rows at first, and more as it learns their size.
 const (
+	// A query of an export reads minQueryRows rows at first, and more as it learns their size.
 	minQueryRows = 16
 	maxQueryRows = 4096
+	// The engine plans the first maxFreeQueries on a table as it likes, so an index on the tenant column serves a small tenant. But such a
+	// plan may sort all the tenant's rows each time, so later queries follow the key.
+	maxFreeQueries = 6
+)
+
+var (
+	errCursor = status.New(status.Invalid, "invalid_cursor", "the cursor does not fit the module's tables: begin the export again")
+	// errPageFull ends the reading, and is no failure.
+	errPageFull = errors.New("the page is full")
 )
 
 // Export returns the next of the rows that [Delete] would remove, as JSON Lines. They take at most maxBytes, unless one row has more.
@@ -31,83 +42,32 @@ func Export(ctx context.Context, db *moduledb.DB, id, cursor string, maxBytes in
 		return nil, "", err
 	}
 	p := page{schema: s, id: id, maxBytes: maxBytes}
-	if cursor == "" {
-		err = s.check(ctx)
-	} else {
-		err = p.resume(cursor)
-	}
+	tables, err := p.begin(ctx, cursor)
 	if err != nil {
 		return nil, "", err
 	}
-	for _, t := range s.owned {
-		if err := p.addTable(ctx, t); err != nil {
+	for _, t := range tables {
+		switch err := p.addTable(ctx, t); {
+		case errors.Is(err, errPageFull):
+			data, _ := json.Marshal(p.at) // it has only texts and numbers
+			return p.lines, base64.RawURLEncoding.EncodeToString(data), nil
+		case err != nil:
 			return nil, "", fmt.Errorf("export the table %s of the module %s: %w", t.Name, db.Module(), err)
-		}
-		if p.isFull {
-			return p.lines, p.last.encode(), nil
 		}
 	}
 	return p.lines, "", nil
 }
 
-// position names a row by its table and the texts of its key.
+// position is the content of a cursor.
 type position struct {
-	schema, table string
-	key           []string
+	Schema, Table string
+	// Key has the texts of the sortKey of the table's latest row, or is empty. They are bytes, because SQLite's need not be UTF-8.
+	Key [][]byte
+	// Queries counts those on the table so far.
+	Queries int
 }
 
-// encode returns a cursor. Its texts are bytes in JSON, because SQLite's need not be UTF-8.
-func (p position) encode() string {
-	parts := [][]byte{[]byte(p.schema), []byte(p.table)}
-	for _, text := range p.key {
-		parts = append(parts, []byte(text))
-	}
-	data, _ := json.Marshal(parts) // bytes cannot fail
-	return base64.RawURLEncoding.EncodeToString(data)
-}
-
-// page is one call of [Export].
-type page struct {
-	*schema
-	id       string
-	maxBytes int
-
-	lines  []byte
-	isFull bool
-	// last is the latest row of this page or an earlier one. skipped has the tables that earlier pages have finished.
-	last    position
-	skipped []*table
-}
-
-var errCursor = status.New(status.Invalid, "invalid_cursor", "the cursor does not fit the module's tables: begin the export again")
-
-func (p *page) resume(cursor string) error {
-	var parts [][]byte
-	data, err := base64.RawURLEncoding.DecodeString(cursor)
-	if err != nil || json.Unmarshal(data, &parts) != nil || len(parts) < 2 {
-		return errCursor
-	}
-	p.last = position{schema: string(parts[0]), table: string(parts[1])}
-	for _, part := range parts[2:] {
-		p.last.key = append(p.last.key, string(part))
-	}
-	at := slices.IndexFunc(p.owned, p.hasLastRow)
-	if at < 0 || len(p.last.key) != len(sortKey(p.owned[at])) {
-		return errCursor
-	}
-	p.skipped = p.owned[:at]
-	return p.refuse(p.ownerGaps())
-}
-
-func (p *page) hasLastRow(t *table) bool { return t.schema == p.last.schema && t.Name == p.last.table }
-
-// keyBefore returns the key after which the next rows of t follow, or nil.
-func (p *page) keyBefore(t *table) []string {
-	if p.hasLastRow(t) {
-		return p.last.key
-	}
-	return nil
-}
+func (p position) isIn(t *table) bool { return t.schema == p.Schema && t.Name == p.Table }
 
 // sortKey leaves out a leading tenant column, so that the search in the index begins at the page's first row.
 func sortKey(t *table) []column {
@@ -117,80 +77,112 @@ func sortKey(t *table) []column {
 	return t.key
 }
 
+// page is one call of [Export].
+type page struct {
+	*schema
+	id       string
+	maxBytes int
+
+	lines []byte
+	at    position
+	// queryRows is the limit of the next query.
+	queryRows int
+}
+
+// begin returns the tables that are left.
+func (p *page) begin(ctx context.Context, cursor string) ([]*table, error) {
+	if cursor == "" {
+		return p.owned, p.checkFor(ctx, p.id)
+	}
+	data, err := base64.RawURLEncoding.DecodeString(cursor)
+	if err != nil || json.Unmarshal(data, &p.at) != nil {
+		return nil, errCursor
+	}
+	i := slices.IndexFunc(p.owned, p.at.isIn)
+	if i < 0 || (p.at.Key != nil && len(p.at.Key) != len(sortKey(p.owned[i]))) {
+		return nil, errCursor
+	}
+	return p.owned[i:], p.refuse(p.ownerGaps())
+}
+
 func (p *page) addTable(ctx context.Context, t *table) error {
-	if slices.Contains(p.skipped, t) {
-		return nil
+	selectRows := p.selectTenant
+	if !p.at.isIn(t) {
+		selectRows = p.find
+		p.at = position{Schema: t.schema, Table: t.Name}
 	}
-	var selected selection
-	var isNeeded bool
-	var err error
-	if p.hasLastRow(t) {
-		selected, isNeeded, err = p.selectTenant(ctx, t, p.id)
-	} else {
-		selected, isNeeded, err = p.find(ctx, t, p.id)
-	}
-	if err != nil || !isNeeded {
+	s, mayHaveRows, err := selectRows(ctx, t, p.id)
+	if err != nil || !mayHaveRows {
 		return err
 	}
-	ranges, err := p.ranges(ctx, selected, p.keyBefore(t))
+	p.queryRows = minQueryRows
+	for p.at.Queries < maxFreeQueries {
+		if hasMore, err := p.addRows(ctx, p.sql, s, s.filter("t")); err != nil || !hasMore {
+			return err
+		}
+	}
+	return p.followKey(ctx, s, p.at.Key, func(db sqlrows.Querier, condition string) error {
+		for {
+			if hasMore, err := p.addRows(ctx, db, s, condition); err != nil || !hasMore {
+				return err
+			}
+		}
+	})
+}
+
+// addRows runs one query for the next rows that meet a condition.
+func (p *page) addRows(ctx context.Context, db sqlrows.Querier, s selection, condition string) (hasMore bool, err error) {
+	query, arguments, err := p.nextQuery(s, condition)
+	if err != nil {
+		return false, err
+	}
+	p.at.Queries++
+	rows, err := db.QueryContext(ctx, query, arguments...)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = rows.Close() }() // rows.Err reports any error
+	sizeBefore := len(p.lines)
+	count := 0
+	for ; rows.Next(); count++ {
+		if err := p.addRow(rows, s.table); err != nil {
+			return false, err
+		}
+	}
+	if count < p.queryRows {
+		return false, rows.Err()
+	}
+	rowBytes := (len(p.lines) - sizeBefore) / count
+	rowsThatFit := max(p.maxBytes-len(p.lines), 0) / rowBytes
+	p.queryRows = min(8*p.queryRows, maxQueryRows, rowsThatFit+1)
+	return true, rows.Err()
+}
+
+func (p *page) addRow(rows *sql.Rows, t *table) error {
+	key := make([][]byte, len(sortKey(t)))
+	texts := make([]sql.NullString, len(t.columns))
+	if err := rows.Scan(append(pointersTo(key), pointersTo(texts)...)...); err != nil {
+		return err
+	}
+	longer, err := p.appendLine(p.lines, t, texts)
 	if err != nil {
 		return err
 	}
-	limit := minQueryRows
-	for condition := range ranges {
-		for hasMore := true; hasMore; {
-			sizeBefore := len(p.lines)
-			count, err := p.addRows(ctx, selected, condition, limit)
-			if err != nil || p.isFull {
-				return err
-			}
-			if hasMore = count == limit; hasMore {
-				rowBytes := (len(p.lines) - sizeBefore) / count
-				limit = max(1, min(4*limit, maxQueryRows, (p.maxBytes-len(p.lines))/rowBytes+1))
-			}
-		}
+	if len(longer) > p.maxBytes && len(p.lines) > 0 {
+		return errPageFull
 	}
+	p.lines = longer
+	p.at.Key = key
 	return nil
 }
 
-// addRows adds up to limit rows that meet a condition.
-func (p *page) addRows(ctx context.Context, s selection, condition string, limit int) (count int, err error) {
-	query, arguments, err := p.query(s, condition, limit)
-	if err != nil {
-		return 0, err
-	}
-	rows, err := p.sql.QueryContext(ctx, query, arguments...)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = rows.Close() }() // rows.Err reports any error
-	key := make([]string, len(sortKey(s.table)))
-	texts := make([]sql.NullString, len(s.columns))
-	into := append(pointersTo(key), pointersTo(texts)...)
-	for ; rows.Next(); count++ {
-		if err := rows.Scan(into...); err != nil {
-			return count, err
-		}
-		longer, err := p.appendLine(p.lines, s.table, texts)
-		if err != nil {
-			return count, err
-		}
-		if p.isFull = len(longer) > p.maxBytes && len(p.lines) > 0; p.isFull {
-			break
-		}
-		p.lines = longer
-		p.last = position{s.schema, s.Name, slices.Clone(key)}
-	}
-	return count, rows.Err()
-}
-
-func (p *page) query(s selection, condition string, limit int) (query string, arguments []any, err error) {
+func (p *page) nextQuery(s selection, condition string) (query string, arguments []any, err error) {
 	key := sortKey(s.table)
 	order := listOf("t", key, func(alias string, c column) string { return c.of(alias) })
 	arguments = []any{s.argument}
 	var parameters []string
-	for i, text := range p.keyBefore(s.table) {
-		parameter, argument, err := p.keyParameter(len(arguments)+1, key[i], text)
+	for i, text := range p.at.Key {
+		parameter, argument, err := p.keyParameter(len(arguments)+1, key[i], string(text))
 		if err != nil {
 			return "", nil, errCursor
 		}
@@ -201,6 +193,6 @@ func (p *page) query(s selection, condition string, limit int) (query string, ar
 		condition += " AND (" + order + ") > (" + strings.Join(parameters, ", ") + ")"
 	}
 	query = fmt.Sprintf("SELECT %s, %s FROM %s AS t WHERE %s ORDER BY %s LIMIT %d",
-		listOf("t", key, p.keyText), listOf("t", s.columns, p.valueText), s.source, condition, order, limit)
+		listOf("t", key, p.keyText), listOf("t", s.columns, p.valueText), s.source, condition, order, p.queryRows)
 	return query, arguments, nil
 }

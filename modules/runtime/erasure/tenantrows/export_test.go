@@ -50,7 +50,7 @@ func TestPagesHaveEachRowOnce(t *testing.T) {
 
 		lines := m.export("a", 1<<20)
 		require.Len(t, slices.Compact(slices.Sorted(slices.Values(lines))), 201)
-		require.Equal(t, lines, m.export("a", 2000))
+		require.Equal(t, lines, m.export("a", 250))
 		_, _, err := tenantrows.Export(t.Context(), m.db, "a", "nonsense", 100)
 		require.ErrorContains(t, err, "begin the export again")
 	})

@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 
@@ -54,24 +53,33 @@ const blocksPerRange = 64
 const selectBlocks = `SELECT coalesce(max(pg_relation_size(relid)), pg_relation_size($1::bigint::oid)) / current_setting('block_size')::bigint
 	FROM pg_partition_tree($1::bigint::oid)`
 
-func (e postgresEngine) ranges(ctx context.Context, s selection, from []string) (iter.Seq[string], error) {
-	if !slices.Equal(s.key, positionKey) {
-		return slices.Values([]string{s.filter("t")}), nil
+func (e postgresEngine) followKey(ctx context.Context, s selection, from [][]byte, read readFunc) error {
+	if slices.Equal(s.key, positionKey) {
+		return e.followBlocks(ctx, s, from, read)
 	}
+	tx, err := e.sql.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted, ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // it has changed nothing
+	if _, err := tx.ExecContext(ctx, "SET LOCAL enable_sort = off"); err != nil {
+		return err
+	}
+	return read(tx, s.filter("t"))
+}
+
+func (e postgresEngine) followBlocks(ctx context.Context, s selection, from [][]byte, read readFunc) error {
 	var first, end int64
 	if from != nil {
-		if _, err := fmt.Sscanf(from[0], "(%d,", &first); err != nil {
-			return nil, errCursor
+		if _, err := fmt.Sscanf(string(from[0]), "(%d,", &first); err != nil {
+			return errCursor
 		}
 	}
 	err := e.sql.QueryRowContext(ctx, selectBlocks, s.ID).Scan(&end)
-	return func(yield func(string) bool) {
-		for block := first; block < end; block += blocksPerRange {
-			if !yield(fmt.Sprintf("t.ctid >= '(%d,0)' AND t.ctid < '(%d,0)' AND %s", block, block+blocksPerRange, withoutIndex(s.filter("t")))) {
-				return
-			}
-		}
-	}, err
+	for block := first; block < end && err == nil; block += blocksPerRange {
+		err = read(e.sql, fmt.Sprintf("t.ctid >= '(%d,0)' AND t.ctid < '(%d,0)' AND %s", block, block+blocksPerRange, withoutIndex(s.filter("t"))))
+	}
+	return err
 }
 
 func (postgresEngine) valueText(alias string, c column) string {

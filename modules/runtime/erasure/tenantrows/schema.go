@@ -5,7 +5,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 
@@ -29,8 +28,8 @@ type engine interface {
 	// keyText returns SQL for the text of a key's column. keyParameter turns that text into a parameter with the given number.
 	keyText(alias string, c column) string
 	keyParameter(number int, c column, text string) (sql string, argument any, err error)
-	// ranges yields conditions that together select the tenant's rows from a key on, each in a way that is cheap to sort by key.
-	ranges(ctx context.Context, s selection, from []string) (iter.Seq[string], error)
+	// followKey calls read with conditions that together select the tenant's rows from a key on, and need no sorting of all of them.
+	followKey(ctx context.Context, s selection, from [][]byte, read readFunc) error
 	// valueText returns SQL for the text of a column, which parseValue reads as nil, a bool, a json.Number, a string, bytes or a document.
 	valueText(alias string, c column) string
 	parseValue(c column, text string) (any, error)
@@ -40,6 +39,9 @@ type engine interface {
 	// removeCopies removes what the engine has derived from deleted rows.
 	removeCopies(ctx context.Context, owned []*table) error
 }
+
+// readFunc reads the rows that meet a condition, in the order of their keys.
+type readFunc func(db sqlrows.Querier, condition string) error
 
 // table is a table of the module, or one outside that is related to it.
 type table struct {

@@ -8,9 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"iter"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -19,6 +17,7 @@ import (
 	"holon/modules/runtime/db/portable"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/transport/contract"
+	"holon/transport/runtime/tenancy/closedtenants"
 )
 
 type sqliteEngine struct {
@@ -65,13 +64,11 @@ func (sqliteEngine) keyParameter(number int, _ column, text string) (sql string,
 	return "$" + strconv.Itoa(number), argument, err
 }
 
-// ranges makes SQLite follow the key. Through another index, it would sort all the tenant's rows for each page.
-func (sqliteEngine) ranges(_ context.Context, s selection, _ []string) (iter.Seq[string], error) {
-	condition := s.filter("t")
-	if tenant, _ := s.tenantColumn(); s.key[0] != tenant {
-		condition = withoutIndex(condition)
+func (e sqliteEngine) followKey(_ context.Context, s selection, _ [][]byte, read readFunc) error {
+	if tenant, _ := s.tenantColumn(); s.key[0] == tenant {
+		return read(e.sql, s.filter("t"))
 	}
-	return slices.Values([]string{condition}), nil
+	return read(e.sql, withoutIndex(s.filter("t")))
 }
 
 func (e sqliteEngine) valueText(alias string, c column) string { return e.keyText(alias, c) }
@@ -127,7 +124,7 @@ func isDocument(c column, value []byte) bool {
 // deleteRows runs as the tenant, whose policy selects exactly its rows on SQLite. Each row has a statement of its own, because SQLite
 // applies RESTRICT at once, and limits the depth of a cascade.
 func (e sqliteEngine) deleteRows(ctx context.Context, id string, b batch) (deleted int64, err error) {
-	if ctx, err = (contract.ContextValue[string]{Name: string(e.db.Tenant())}).With(ctx, id); err != nil {
+	if ctx, err = (contract.ContextValue[string]{Name: string(e.db.Tenant())}).With(closedtenants.Exempt(ctx), id); err != nil {
 		return 0, err
 	}
 	if b.hasCycle {
@@ -168,7 +165,8 @@ func deleteByKey(t *table) string {
 // pagesPerMerge limits the work of one transaction on a full-text index.
 const pagesPerMerge = 200
 
-// removeCopies rewrites the full-text indexes, which keep the words of a deleted row until their segments are merged.
+// removeCopies rewrites the full-text indexes, which keep the words of a deleted row until their segments are merged. The journal
+// has older versions of the pages.
 func (e sqliteEngine) removeCopies(ctx context.Context, owned []*table) error {
 	if len(owned) == 0 {
 		return nil
@@ -186,7 +184,7 @@ func (e sqliteEngine) removeCopies(ctx context.Context, owned []*table) error {
 			}
 		}
 	}
-	return nil
+	return e.db.EmptyJournal(ctx)
 }
 
 // merge returns false if the index had nothing to merge. The command itself counts as one change.

@@ -1,6 +1,8 @@
 package tenantrows_test
 
 import (
+	"bytes"
+	"path/filepath"
 	"testing"
 	"testing/fstest"
 
@@ -33,6 +35,23 @@ func TestKeysThatOnlySQLiteHas(t *testing.T) {
 	require.EqualValues(t, 9, m.delete("a"))
 	require.Equal(t, "b:1", m.owners("mixed"))
 	require.Equal(t, "b:1", m.owners("nullable"))
+}
+
+func TestFilesKeepNoDeletedBytes(t *testing.T) {
+	t.Parallel()
+	m := openPlain(t, `CREATE TABLE notes (id integer PRIMARY KEY, `+tenantColumn+`, body text); CREATE INDEX bodies ON notes (body);`+protect("notes"))
+	m.exec(numbers(3000) + `INSERT INTO notes (tenant, body) SELECT iif(i % 3, 'a', 'b'), iif(i % 3, 'zebra', 'horse') || hex(zeroblob(i % 100 * 30)) FROM n`)
+	count := func(word string) (n int) {
+		for _, suffix := range []string{"", "-wal"} {
+			n += bytes.Count(storagetest.MustRead(t, filepath.Join(m.db.Dir(), "order.db"+suffix)), []byte(word))
+		}
+		return n
+	}
+
+	require.EqualValues(t, 2000, m.delete("a"))
+	m.exec(`DELETE FROM notes WHERE false`) // it waits for the writer
+	require.Zero(t, count("zebra"))
+	require.NotZero(t, count("horse"))
 }
 
 func TestFullTextIndexLosesTheTenantsWords(t *testing.T) {

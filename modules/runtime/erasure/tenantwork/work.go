@@ -100,7 +100,10 @@ func (w *Work) delete(ctx context.Context, id string) error {
 	if err := w.p.Log.ReloadDeliveries(ctx); err != nil {
 		return err
 	}
-	return w.p.Outbox.OnTenantDeleted(ctx)
+	if err := w.p.Outbox.OnTenantDeleted(ctx); err != nil {
+		return err
+	}
+	return db.EmptyJournal(ctx)
 }
 
 var errNoTenant = errors.New("no tenant of this program can have that ID")

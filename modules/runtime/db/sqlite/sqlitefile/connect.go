@@ -91,6 +91,7 @@ func WriterDSN(path string) string {
 		"_synchronous":  {"FULL"}, // the writer switches to NORMAL only for commits that it syncs in another way
 		"_foreign_keys": {"0"},
 		"_pragma": {
+			"secure_delete(1)",  // overwrites deleted content, so that erased data does not stay in free space
 			"cache_size(-4096)", // 4 MiB, and as much again for each sort
 			"journal_size_limit(" + strconv.Itoa(MaxJournalSize) + ")", // truncates a journal that has grown during a long read
 		},
