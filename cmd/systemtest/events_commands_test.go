@@ -25,7 +25,7 @@ func TestParkedEvents(t *testing.T) {
 	t.Parallel()
 	o := startClerkNode(t)
 	o.clerk.refuses.Store(true)
-	o.placeOrders(3)
+	ada := o.placeOrders(3)
 	o.awaitParked(3)
 	o.awaitDelivered() // the other subscribers have their events too
 
@@ -45,6 +45,7 @@ func TestParkedEvents(t *testing.T) {
 
 	shown := o.runCommand(0, "events", "show", first)
 	require.Contains(t, shown, "event     "+first+"\ntopic     order.created  (schema 1)\nkey       "+fields[3]+"  (version 1)\n")
+	require.Contains(t, shown, "\nactor     "+ada+"\n")
 	require.Regexp(t, `clerk\.books +parked +2 +- +- +conflict: the books are closed until`, shown)
 	require.Regexp(t, `user\.orders +delivered +0 +- +-\n`, shown)
 	require.NotContains(t, shown, "\x1b", "what others wrote must not steer the terminal")

@@ -65,7 +65,10 @@ func blogProgram() cmd.Program {
 		modules.Serve(func(l rpc.Link) voiceClient {
 			return voiceClient{rpc.Bind(l, shout), rpc.Bind(l, whisper)}
 		}, func() []rpc.Handler {
-			louder := func(_ context.Context, p phrase) (phrase, error) {
+			louder := func(ctx context.Context, p phrase) (phrase, error) {
+				if actor := contract.ActorOf(ctx); actor.Subject != contract.Operator {
+					return p, fmt.Errorf("a command has the actor %v", actor)
+				}
 				if p.Text == "" {
 					return p, status.New(status.Invalid, "no_text", "there is nothing to say").With(status.DetailHint, "give a word")
 				}

@@ -50,6 +50,8 @@ func (v ContextValue[T]) With(ctx context.Context, value T) (context.Context, er
 	switch size := len(callctx.EncodedValuesOf(withValue)); {
 	case v.Name == "":
 		return ctx, fmt.Errorf("a %T needs a Name", v)
+	case v.Name == callctx.ActorName:
+		return ctx, fmt.Errorf("holon reserves the name %s: give the context value another", v.Name)
 	case err != nil:
 		return ctx, cmp.Or(encodeErr, err)
 	case !reflect.DeepEqual(value, arrived):

@@ -45,4 +45,5 @@ func TestContextValuesThatCannotTravelAreRefused(t *testing.T) {
 	require.ErrorContains(t, errorOf(contract.ContextValue[struct{ id int }]{Name: "v"}.With(t.Context(), struct{ id int }{1})), "JSON changes")
 	require.ErrorContains(t, errorOf(contract.ContextValue[float64]{Name: "v"}.With(t.Context(), math.NaN())), "unsupported value")
 	require.ErrorContains(t, errorOf(contract.ContextValue[int]{}.With(t.Context(), 1)), "needs a Name")
+	require.ErrorContains(t, errorOf(contract.ContextValue[int]{Name: "~actor"}.With(t.Context(), 1)), "reserves the name")
 }

@@ -305,6 +305,9 @@ func PayloadJSON(data []byte) json.RawMessage {
 // reason.
 type EventDetails struct {
 	EventWithPayload
+	// Actor and ActorKey are the fields of the publisher's contract.Actor.
+	Actor    string `json:"actor,omitempty"`
+	ActorKey string `json:"actor_key,omitempty"`
 	// Attributes are those of the message from a broker or webhook that the event stands for. They are withheld with the payload.
 	Attributes   map[string]string `json:"attributes,omitempty"`
 	DataWithheld string            `json:"data_withheld,omitempty"`

@@ -86,6 +86,7 @@ func benchEvents(b *testing.B, announce bool, subscribers []contract.Subscriber)
 	require.NoError(b, o.Start(b.Context()))
 	defer o.Stop()
 
+	asUser := contract.WithPrincipal(b.Context(), contract.Principal{Subject: "01a206c4-8c3d-7c81-9ad9-f950c66cf283"})
 	var next atomic.Int64
 	before := cpuTime(b)
 	b.ResetTimer()
@@ -95,7 +96,7 @@ func benchEvents(b *testing.B, announce bool, subscribers []contract.Subscriber)
 			for n := next.Add(1); n <= int64(b.N); n = next.Add(1) {
 				e := bought{ID: fmt.Sprintf("01a206c4-8c9c-70b2-9f2f-%012d", n), UserID: "01a206c4-8c3d-7c81-9ad9-f950c66cf283",
 					Status: "created", Items: []string{"book-1"}, Total: 4997, At: time.Now(), Version: 1}
-				if err := shop.Update(b.Context(), func(ctx context.Context) error {
+				if err := shop.Update(asUser, func(ctx context.Context) error {
 					if !announce {
 						return nil
 					}

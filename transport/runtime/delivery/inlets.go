@@ -74,7 +74,8 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 		a.Reason = model.FirstLine(a.Reason, model.MaxReasonLength)
 		envelope := model.EnvelopeOf(e)
 		envelope.Attributes = model.EncodeAttributes(a.Attributes)
-		envelope.Values = a.Tenant.AddTo("") // an external system must not set other context values
+		envelope.Values = a.Tenant.AddTo("") // an external system must not set other context values, nor an actor
+		envelope.Actor = callctx.Actor{}
 		envelope.Trace = model.Traceparent(trace.SpanContextFromContext(model.WithTrace(context.Background(), envelope.Trace)))
 		model.SetEnvelope(e, envelope)
 	}

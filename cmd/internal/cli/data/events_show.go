@@ -90,6 +90,12 @@ func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hin
 	if d.Tenant != "" {
 		t.Row("tenant", d.Tenant)
 	}
+	if d.Actor != "" {
+		t.Row("actor", terminal.Printable(d.Actor))
+	}
+	if d.ActorKey != "" {
+		t.Row("api key", terminal.Printable(d.ActorKey))
+	}
 	t.Row("time", d.Time.UTC().Format(time.RFC3339Nano))
 	if parts := strings.Split(d.Trace, "-"); len(parts) > 1 {
 		t.Row("trace id", parts[1])

@@ -46,6 +46,9 @@ func (h *EventHandler) showEvent(r *http.Request) (any, error) {
 		return nil, err
 	}
 	out := admin.EventDetails{EventWithPayload: admin.NewEventWithPayload(*e), Deliveries: []admin.DeliveryStatus{}}
+	actor := model.EnvelopeOf(e).Actor
+	out.Actor = actor.Subject
+	out.ActorKey = actor.Key
 	for _, entry := range entries {
 		out.Deliveries = append(out.Deliveries, admin.NewDeliveryStatus(entry))
 	}

@@ -167,7 +167,8 @@ func (h *ModuleCallHandler) call(ctx context.Context, in admin.CallRequest) ([]b
 	for _, m := range h.Modules {
 		if slices.ContainsFunc(m.Contract.Infos(), func(i contract.Info) bool { return i.Name == in.Method }) {
 			h.registerMethods(m.Client)
-			return h.Link.CallEncoded(callctx.WithEncodedValues(ctx, in.Values), in.Method, in.Request)
+			values, _ := callctx.CutActor(in.Values)
+			return h.Link.CallEncoded(callctx.WithValuesAndActor(ctx, values, callctx.Actor{Subject: contract.Operator}), in.Method, in.Request)
 		}
 	}
 	return nil, status.New(status.Unimplemented, "no_such_method", "the node's program has no method %.64q", in.Method).

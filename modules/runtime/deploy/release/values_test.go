@@ -19,7 +19,7 @@ func TestNeededValues(t *testing.T) {
 		return []modules.Module{bill.With(needs), moduleOf("mail").With(modules.Job(sent, postpone), needs)}
 	}
 	onEachEngine(t, func(t *testing.T, s *site) {
-		ctx, err := tenant.With(t.Context(), "acme")
+		ctx, err := tenant.With(contract.WithPrincipal(t.Context(), contract.Principal{Subject: "ada"}), "acme") // an actor is no value
 		require.NoError(t, err)
 		require.Empty(t, s.deploy("1", program()...))
 		bill.start(ctx, s, invoice{"1001"})

@@ -144,6 +144,17 @@ func TestPublishInWithoutANode(t *testing.T) {
 	a.await(t, `bool_and(convert_from(data, 'UTF8')::json ->> 'Key' = key) FROM "order".events`)
 }
 
+func TestPublishInKeepsTheActor(t *testing.T) {
+	a := newApplication(t, "")
+	ctx := contract.WithPrincipal(t.Context(), contract.Principal{Subject: "ada", Key: "k1"})
+	require.NoError(t, a.count(ctx, "a", (*sql.Tx).Commit))
+	startRelay(t, a.params, newSubscriberSide(), wasStaged)
+	a.await(t, allDelivered)
+	var e model.Event
+	require.NoError(t, a.QueryRowContext(t.Context(), `SELECT cause FROM "order".events`).Scan(&e.Cause))
+	require.Equal(t, contract.Actor{Subject: "ada", Key: "k1"}, contract.ActorOf(model.ContextOf(t.Context(), &e)))
+}
+
 func TestPublishInTakesThePrefixOfItsEnvironment(t *testing.T) {
 	testenv.Slow(t)
 	t.Setenv("HOLON_DATABASE_PREFIX", "staging_")

@@ -100,7 +100,7 @@ func (c command) drop(_ context.Context, r *record) (bool, error) {
 	return true, nil
 }
 
-// restart replaces an undone or dropped run by a new one with the same input, context values and time until its deadline.
+// restart replaces an undone or dropped run by a new one with the same input, context values, actor and time until its deadline.
 func (c command) restart(ctx context.Context, r *record) (bool, error) {
 	switch r.status {
 	case Undone, Dropped:

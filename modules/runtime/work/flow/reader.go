@@ -82,7 +82,7 @@ func (rd Reader) forEachLoaded(ctx context.Context, isWanted func(*record) bool,
 }
 
 func storedRunOf(r *record) StoredRun {
-	run := StoredRun{Key: r.plainKey(), Values: r.Values, IsStarted: r.status != unstarted, IsOpen: r.status.isOpen(), Input: r.Input}
+	run := StoredRun{Key: r.plainKey(), Values: r.contextValues(), IsStarted: r.status != unstarted, IsOpen: r.status.isOpen(), Input: r.Input}
 	for _, s := range r.Steps {
 		if s.Kind == kindAwait && s.Status == Done {
 			run.Signals = append(run.Signals, StoredSignal{cmp.Or(s.Topic, s.Name), s.Result})

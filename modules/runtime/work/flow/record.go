@@ -80,7 +80,8 @@ func (s *stepRecord) isIrreversible() bool {
 // header has the stored fields of a run that are never inside a placeholder. Only add fields.
 type header struct {
 	Summary
-	// Seed makes the idempotency keys differ from those of an earlier run with the same key. Values are the context values of the start.
+	// Seed makes the idempotency keys differ from those of an earlier run with the same key. Values are the context values of the start,
+	// with its actor.
 	Seed     string          `json:"seed,omitempty"`
 	Values   string          `json:"values,omitempty"`
 	Input    json.RawMessage `json:"input,omitempty"`
@@ -325,7 +326,7 @@ func finalStepOf(found *Step, steps []*stepRecord) *Step {
 
 // checkValues refuses context values that contradict the run's, such as another tenant.
 func (r *record) checkValues(encoded string) error {
-	own, _ := url.ParseQuery(tenancy.ToCompare(r.Values)) // package contract has written both
+	own, _ := url.ParseQuery(tenancy.ToCompare(r.contextValues())) // package contract has written both
 	other, _ := url.ParseQuery(tenancy.ToCompare(encoded))
 	for name, entries := range own {
 		mustAgree := len(entries) == 1 && len(other[name]) == 1 // a second entry stands for MayDiffer
@@ -337,9 +338,16 @@ func (r *record) checkValues(encoded string) error {
 	return nil
 }
 
-// withValues returns a context with the run's context values.
+// withValues returns a context with the run's context values and actor.
 func (r *record) withValues(ctx context.Context) context.Context {
-	return callctx.WithEncodedValues(ctx, tenancy.FromStore(r.Values))
+	values, actor := callctx.CutActor(r.Values)
+	return callctx.WithValuesAndActor(ctx, tenancy.FromStore(values), actor)
+}
+
+// contextValues returns the run's context values without its actor.
+func (h *header) contextValues() string {
+	values, _ := callctx.CutActor(h.Values)
+	return values
 }
 
 // listedSteps returns the steps in the order of State.Steps.

@@ -189,7 +189,7 @@ func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline
 func (s *Store) begin(ctx context.Context, f *Definition, r *record, input json.RawMessage, deadline time.Duration) {
 	r.Started = s.p.Now()
 	r.Input = input
-	r.Values = tenancy.ToStore(callctx.EncodedValuesOf(ctx))
+	r.Values = callctx.AppendActor(tenancy.ToStore(callctx.EncodedValuesOf(ctx)), callctx.Actor(contract.ActorOf(ctx)))
 	if r.Seed == "" {
 		// An event that is delivered again gets the same keys, even if the module has a new name by then.
 		name := cmp.Or(s.seedModule, s.p.DB.Module()) + "." + r.flow

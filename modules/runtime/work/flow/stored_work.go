@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"holon/modules/runtime/work/storedwork"
+	"holon/transport/runtime/calls/callctx"
 )
 
 // StoredRuns implements storedwork.Kind. It needs no [Store], because a release may have removed the module's last flow.
@@ -44,7 +45,7 @@ func (StoredRuns) ForEachItem(ctx context.Context, d storedwork.Data, fn func(st
 		var h header
 		if json.Unmarshal(data, &h) == nil {
 			fn(storedwork.Item{
-				Payload: storedwork.Payload{Key: key, Values: h.Values}, Name: flow, ID: [2]string{flow},
+				Payload: storedwork.Payload{Key: key, Values: h.contextValues()}, Name: flow, ID: [2]string{flow},
 				IsEarly: status == unstarted, IsFinished: status != unstarted && !status.isOpen(),
 			})
 		}
@@ -82,7 +83,8 @@ func changeValues(ctx context.Context, d storedwork.Data, where string, item sto
 	if err := json.Unmarshal(data, &row); err != nil {
 		return err
 	}
-	row.Values = values
+	_, actor := callctx.CutActor(row.Values)
+	row.Values = callctx.AppendActor(values, actor)
 	data, err := json.Marshal(row)
 	if err != nil {
 		return err

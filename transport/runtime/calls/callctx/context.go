@@ -22,6 +22,8 @@ type requestValues struct {
 	isBackground bool
 	// declared holds the encoded values of ContextValue.
 	declared string
+	// actor is set by WithActor.
+	actor *Actor
 }
 
 // emptyRequestValues is used for a context that carries no user, transaction or other holon values. It must not be modified.

@@ -215,6 +215,7 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 func (c *boundCall[Req, Resp]) withPrincipal(ctx context.Context) context.Context {
 	switch {
 	case c.permission == allowedForModule:
+		ctx = callctx.WithActor(ctx, callctx.Actor(contract.ActorOf(ctx))) // the user is about to leave the principal
 		return contract.WithPrincipal(ctx, contract.ModulePrincipal(c.caller))
 	case contract.PrincipalOf(ctx).Module():
 		return contract.WithPrincipal(ctx, contract.Principal{})

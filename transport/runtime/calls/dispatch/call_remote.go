@@ -105,7 +105,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 			Method: c.method, Caller: string(c.caller), Principal: principal,
 			Trace: trace.SpanContextFromContext(ctx), Idempotent: c.slot.info.Idempotent, Body: body.Bytes(),
 			Measured: rec.measured, Brief: rec.origin.Brief,
-			Values: callctx.EncodedValuesOf(ctx), Baggage: encodedBaggage,
+			Values: callctx.AppendActor(callctx.EncodedValuesOf(ctx), callctx.InheritedActorOf(ctx)), Baggage: encodedBaggage,
 		},
 	}
 	sendScope(&out.request, c.calleeScope(keyscope.Of(ctx), req))

@@ -90,7 +90,8 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	if perm == allowedForModule {
 		principal = contract.ModulePrincipal(caller)
 	}
-	ctx = callctx.WithEncodedValues(withBaggage(ctx, r.Baggage), r.Values)
+	values, actor := callctx.CutActor(r.Values)
+	ctx = callctx.WithValuesAndActor(withBaggage(ctx, r.Baggage), values, actor)
 	if !principal.Anonymous() {
 		ctx = contract.WithPrincipal(ctx, principal)
 	}

@@ -17,6 +17,7 @@ func FuzzDecode(f *testing.F) {
 		"", "\n", "\n\n", "\n\n\n", " ", "e1", "e1\n\ntenant=7", "inlet bank\nid=1&x=%0A%0A\n\ntenant=7", "a\n%zz;=&&",
 		"refused no stamp\nr1 0 2 1", "hopeless", "waits, as its handler has requested, for 1m30s: busy",
 		"waits, as its handler has requested, for -1s:", "waits, as its handler has requested, for 99999999999h", "\x00\xff",
+		"e1\n\n~actor=ada&~actor=&z=1&~actor=%zz",
 	} {
 		f.Add(seed, int64(time.Second))
 	}

@@ -11,6 +11,8 @@
 //	Claim.Failure                VERDICT " " REASON, and "\n" ROUND once a delivery has fetched the failure
 //	the attribute round          the parts of a [Round]
 //
+// CONTEXT VALUES include the actor; see callctx.ActorName.
+//
 // These bytes must never change. Only package model imports this package. It converts the released types to typed values, which all other
 // code uses.
 package codec

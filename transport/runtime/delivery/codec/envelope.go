@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"holon/transport/runtime/calls/callctx"
 )
 
 const (
@@ -34,6 +36,8 @@ type Envelope struct {
 	Attributes Attributes
 	// Values are the publisher's context values, as callctx.EncodedValuesOf returns them.
 	Values string
+	// Actor is the publisher's contract.ActorOf.
+	Actor callctx.Actor
 	// SourceID is the id of the timer or the staged row that has become the event. If a restore brings that back, the second event has
 	// a new id, but the same SourceID.
 	SourceID string
@@ -48,30 +52,32 @@ func EncodeEvent(e Envelope) EventFields {
 	if e.Attributes != "" {
 		cause += attributesSeparator + string(e.Attributes)
 	}
-	return EventFields{Trace: e.Trace, Cause: appendValues(cause, e.Values), Timer: e.SourceID}
+	return EventFields{Trace: e.Trace, Cause: appendValues(cause, e), Timer: e.SourceID}
 }
 
 // DecodeEvent is the reverse of EncodeEvent.
 func DecodeEvent(f EventFields) Envelope {
 	text, values, _ := strings.Cut(f.Cause, valuesSeparator)
 	cause, attributes, _ := strings.Cut(text, attributesSeparator)
-	return Envelope{Trace: f.Trace, Cause: cause, Attributes: Attributes(attributes), Values: values, SourceID: f.Timer}
+	values, actor := callctx.CutActor(values)
+	return Envelope{Trace: f.Trace, Cause: cause, Attributes: Attributes(attributes), Values: values, Actor: actor, SourceID: f.Timer}
 }
 
-// EncodeTimer returns the field Trace of a timer. A timer keeps only the trace and the context values of an envelope.
-func EncodeTimer(e Envelope) (trace string) { return appendValues(e.Trace, e.Values) }
+// EncodeTimer returns the field Trace of a timer. A timer keeps only the trace, the context values and the actor of an envelope.
+func EncodeTimer(e Envelope) (trace string) { return appendValues(e.Trace, e) }
 
 // DecodeTimer returns the envelope for the event of a timer, from the timer's fields ID and Trace.
 func DecodeTimer(id, trace string) Envelope {
 	trace, _, _ = strings.Cut(trace, failureSeparator)
 	traceparent, values, _ := strings.Cut(trace, valuesSeparator)
-	return Envelope{Trace: traceparent, Values: values, SourceID: id}
+	values, actor := callctx.CutActor(values)
+	return Envelope{Trace: traceparent, Values: values, Actor: actor, SourceID: id}
 }
 
 // EncodeTimerFailure returns the field Trace of a timer, with the reason why the timer could not fire.
 func EncodeTimerFailure(trace, reason string) string {
 	e := DecodeTimer("", trace)
-	return e.Trace + valuesSeparator + e.Values + failureSeparator + url.QueryEscape(reason)
+	return e.Trace + valuesSeparator + callctx.AppendActor(e.Values, e.Actor) + failureSeparator + url.QueryEscape(reason)
 }
 
 // DecodeTimerFailure returns the reason from [EncodeTimerFailure], or "".
@@ -81,7 +87,8 @@ func DecodeTimerFailure(trace string) string {
 	return reason
 }
 
-func appendValues(text, values string) string {
+func appendValues(text string, e Envelope) string {
+	values := callctx.AppendActor(e.Values, e.Actor)
 	if values == "" {
 		return text
 	}

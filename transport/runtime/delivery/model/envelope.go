@@ -5,13 +5,14 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"holon/transport/contract"
 	"holon/transport/runtime/calls/callctx"
 	"holon/transport/runtime/delivery/codec"
 	"holon/transport/runtime/tenancy"
 )
 
-// Envelope says where an event comes from: its trace, cause, attributes, context values and source. The released types Event and Timer hold
-// it in an encoded form. The conversions are functions, because methods of these types would become public API.
+// Envelope says where an event comes from: its trace, cause, attributes, context values, actor and source. The released types Event and
+// Timer hold it in an encoded form. The conversions are functions, because methods of these types would become public API.
 type Envelope = codec.Envelope
 
 // EnvelopeOf returns the envelope of an event.
@@ -30,7 +31,7 @@ func SetEnvelope(e *Event, envelope Envelope) {
 // EnvelopeOfTimer returns the envelope for the event that a timer publishes.
 func EnvelopeOfTimer(t *Timer) Envelope { return codec.DecodeTimer(t.ID, t.Trace) }
 
-// SetTimerEnvelope stores the trace and the context values of an envelope in a timer.
+// SetTimerEnvelope stores the trace, the context values and the actor of an envelope in a timer.
 func SetTimerEnvelope(t *Timer, envelope Envelope) { t.Trace = codec.EncodeTimer(envelope) }
 
 // FailureOfTimer returns why a timer could not fire at its last attempt, or "".
@@ -52,13 +53,14 @@ func EnvelopeOfContext(ctx context.Context) Envelope {
 		Trace:  Traceparent(trace.SpanContextFromContext(ctx)),
 		Cause:  callctx.CauseOf(ctx),
 		Values: tenancy.ToStore(callctx.EncodedValuesOf(ctx)),
+		Actor:  callctx.Actor(contract.ActorOf(ctx)),
 	}
 }
 
-// ContextOf returns a context with the trace and the context values of the event's publisher.
+// ContextOf returns a context with the trace, the context values and the actor of the event's publisher.
 func ContextOf(ctx context.Context, e *Event) context.Context {
 	envelope := EnvelopeOf(e)
-	return callctx.WithEncodedValues(WithTrace(ctx, envelope.Trace), tenancy.FromStore(envelope.Values))
+	return callctx.WithValuesAndActor(WithTrace(ctx, envelope.Trace), tenancy.FromStore(envelope.Values), envelope.Actor)
 }
 
 // SetEncodedValuesOfEvent replaces the context values of an event.

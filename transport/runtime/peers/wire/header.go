@@ -40,7 +40,7 @@ type Request struct {
 	KeyOrigin string
 	// Fields describes the method's types as the caller has them. It is sent only if Module.Digest shows that they may differ.
 	Fields string
-	// Values are the encoded values of contract.ContextValue, and Baggage is W3C baggage.
+	// Values are the encoded values of contract.ContextValue with an inherited actor, and Baggage is W3C baggage.
 	Values, Baggage string
 }
 
