@@ -42,14 +42,17 @@ func TestAuditTrail(t *testing.T) {
 	var db *sql.DB
 	trail := modules.New(contract.Contract{Module: "audit", Major: 1}, modules.Database(os.DirFS("testdata/audit")), fx.Populate(&db),
 		audit(note.WasAdded), audit(user.WasDeleted))
-	n := modulestest.Start(t, modulestest.Wire, []modules.Module{gatewayfx.Module(), userfx.Module().Allow(user.Get, "note"), notefx.Module(), trail})
+	n := modulestest.Start(t, modulestest.Wire,
+		[]modules.Module{gatewayfx.Module(), userfx.Module().Allow(user.Get, "note"), notefx.Module(), trail})
 	ada, token := n.SignUp(t, "ada@example.com")
 	admin, adminToken := n.SignUpAs(t, "admin@example.com", contract.RoleAdmin)
 
 	forged := map[string]string{"X-Holon-Values": "~actor=eve&~actor=", "X-Holon-Subject": "eve"}
-	added := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/notes", Token: token, Header: forged, Body: note.AddRequest{Title: "Plan"}})
+	added := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/notes", Token: token, Header: forged,
+		Body: note.AddRequest{Title: "Plan"}})
 	require.Equal(t, http.StatusCreated, added.Status, string(added.Body))
-	require.Equal(t, http.StatusNoContent, n.Do(t, modulestest.Request{Method: http.MethodDelete, Path: "/users/" + ada, Token: adminToken}).Status)
+	require.Equal(t, http.StatusNoContent,
+		n.Do(t, modulestest.Request{Method: http.MethodDelete, Path: "/users/" + ada, Token: adminToken}).Status)
 	n.AwaitEvents(t)
 
 	for topic, want := range map[string]string{note.WasAdded.Name: ada, user.WasDeleted.Name: admin} {

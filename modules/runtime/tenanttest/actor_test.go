@@ -92,7 +92,8 @@ func (l *actorLog) modules() []modules.Module {
 		}),
 		modules.Job(reminded, func(context.Context, invoice) error { return events.Permanent(errors.New("no address")) }),
 		modules.OnParked(reminded, l.handler("parked timer")))
-	depot := modules.New(contract.Contract{Module: "depot", Major: 1, Methods: []contract.Described{stamp}, Topics: []contract.AnyTopic{packed, stamped}},
+	depot := modules.New(contract.Contract{Module: "depot", Major: 1, Methods: []contract.Described{stamp},
+		Topics: []contract.AnyTopic{packed, stamped}},
 		empty, modules.SharedCommits(),
 		modules.Serve(func(link rpc.Link) Ledger { return ledgerClient(rpc.Bind(link, stamp)) }, depotMethods),
 		modules.Subscribe(contract.Subscriber{Name: "depot.packing", Replayable: true}, modules.On(ordered, l.pack)),

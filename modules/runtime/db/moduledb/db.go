@@ -300,8 +300,9 @@ func (d *DB) submit(ctx context.Context, r *write.Request) error {
 	return d.gate.Submit(ctx, r, d.engine)
 }
 
-// EmptyJournal removes deleted data from SQLite's journal; the file itself never keeps any. The writer does that before its next write. If a
-// read or a backup still uses the journal, it tries again until it succeeds. On PostgreSQL, EmptyJournal does nothing.
+// EmptyJournal removes deleted data from SQLite's journal; in the file, the writer has overwritten it already. The writer empties the
+// journal before its next write. If a read or a backup still uses the journal, it tries again until it succeeds. A continuous backup then
+// takes all pages for changed. On PostgreSQL, EmptyJournal does nothing.
 func (d *DB) EmptyJournal(ctx context.Context) error {
 	if d.sqlite == nil {
 		return nil

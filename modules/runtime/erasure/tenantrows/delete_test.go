@@ -13,7 +13,8 @@ import (
 // usualSchema has a parent that sorts before its child, a table without a primary key, and a shared table.
 var usualSchema = `
 	CREATE TABLE countries (code text PRIMARY KEY);
-	CREATE TABLE invoices (` + tenantColumn + `, number bigint NOT NULL, country text REFERENCES countries (code), PRIMARY KEY (tenant, number));
+	CREATE TABLE invoices (` + tenantColumn + `, number bigint NOT NULL, country text REFERENCES countries (code),
+		PRIMARY KEY (tenant, number));
 	CREATE TABLE lines (id bigserial PRIMARY KEY, ` + tenantColumn + `, invoice bigint NOT NULL, item text NOT NULL,
 		FOREIGN KEY (tenant, invoice) REFERENCES invoices (tenant, number) ON DELETE RESTRICT);
 	CREATE INDEX lines_of_invoice ON lines (tenant, invoice);

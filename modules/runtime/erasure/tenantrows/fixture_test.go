@@ -123,7 +123,8 @@ func (m module) values(query string) (values []string) {
 // owners returns how many rows each tenant has in a table, as in "a:2 b:1". The rows of no tenant count for "-".
 func (m module) owners(table string) string {
 	m.Helper()
-	const query = `SELECT coalesce(CAST(tenant AS text), '-') || ':' || CAST(count(*) AS text) FROM %s GROUP BY CAST(tenant AS text) ORDER BY 1`
+	const query = `SELECT coalesce(CAST(tenant AS text), '-') || ':' || CAST(count(*) AS text)
+		FROM %s GROUP BY CAST(tenant AS text) ORDER BY 1`
 	return strings.Join(m.values(fmt.Sprintf(query, table)), " ")
 }
 

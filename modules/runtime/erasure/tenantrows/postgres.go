@@ -50,7 +50,8 @@ func (postgresEngine) keyParameter(number int, c column, text string) (sql strin
 // blocksPerRange limits how much of a table without a primary key one query sorts.
 const blocksPerRange = 64
 
-const selectBlocks = `SELECT coalesce(max(pg_relation_size(relid)), pg_relation_size($1::bigint::oid)) / current_setting('block_size')::bigint
+const selectBlocks = `SELECT coalesce(max(pg_relation_size(relid)), pg_relation_size($1::bigint::oid))
+	/ current_setting('block_size')::bigint
 	FROM pg_partition_tree($1::bigint::oid)`
 
 func (e postgresEngine) followKey(ctx context.Context, s selection, from [][]byte, read readFunc) error {
@@ -77,7 +78,8 @@ func (e postgresEngine) followBlocks(ctx context.Context, s selection, from [][]
 	}
 	err := e.sql.QueryRowContext(ctx, selectBlocks, s.ID).Scan(&end)
 	for block := first; block < end && err == nil; block += blocksPerRange {
-		err = read(e.sql, fmt.Sprintf("t.ctid >= '(%d,0)' AND t.ctid < '(%d,0)' AND %s", block, block+blocksPerRange, withoutIndex(s.filter("t"))))
+		err = read(e.sql, fmt.Sprintf("t.ctid >= '(%d,0)' AND t.ctid < '(%d,0)' AND %s",
+			block, block+blocksPerRange, withoutIndex(s.filter("t"))))
 	}
 	return err
 }
@@ -114,7 +116,8 @@ func (e postgresEngine) deleteRows(ctx context.Context, id string, b batch) (del
 		}
 	}
 	const becomeTenant = `set_config($2, $1::text, true) || set_config('role', $3, true) || set_config('row_security', 'on', true)`
-	query := fmt.Sprintf("WITH %s SELECT CASE WHEN %s IS NOT NULL THEN %s END", strings.Join(deletes, ", "), becomeTenant, strings.Join(counts, " + "))
+	query := fmt.Sprintf("WITH %s SELECT CASE WHEN %s IS NOT NULL THEN %s END",
+		strings.Join(deletes, ", "), becomeTenant, strings.Join(counts, " + "))
 	err = e.sql.QueryRowContext(ctx, query, arguments...).Scan(&deleted)
 	return deleted, err
 }
@@ -139,7 +142,8 @@ func keysByTable(rows []row) (tables []tableKeys) {
 	return tables
 }
 
-// deleteByKeys takes the columns of a tableKeys, from the given parameter on. It tests the tenant again, because a key may have been reused.
+// deleteByKeys takes the columns of a tableKeys, from the given parameter on. It tests the tenant again, because a
+// key may have been reused.
 func deleteByKeys(s *selection, firstParameter int) string {
 	var lists, names, matches []string
 	for i, c := range s.key {

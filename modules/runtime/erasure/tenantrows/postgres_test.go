@@ -15,7 +15,8 @@ const isOwn = `tenant = current_setting('app.tenant')`
 func TestColumnDecidesAndNotWhatThePolicyShows(t *testing.T) {
 	t.Parallel()
 	p := onPostgres(t)
-	m := open(t, p, `CREATE TABLE templates (tenant text, is_public boolean);`+policy("templates", `USING (`+isOwn+` OR tenant IS NULL OR is_public)`)+
+	m := open(t, p, `CREATE TABLE templates (tenant text, is_public boolean);`+
+		policy("templates", `USING (`+isOwn+` OR tenant IS NULL OR is_public)`)+
 		`CREATE TABLE notes (tenant text, is_archived boolean);`+policy("notes", `USING (`+isOwn+` AND NOT is_archived)`)+
 		`CREATE TABLE audit (tenant text);`+policy("audit", `FOR SELECT USING (`+isOwn+`)`)+
 		`CREATE TABLE offers (tenant text, buyer text);`+policy("offers", `USING (`+isOwn+`)`)+
@@ -84,7 +85,8 @@ func TestCheckOnPostgresNamesAllTablesAtOnce(t *testing.T) {
 		CREATE SCHEMA audit; CREATE TABLE audit.log (old jsonb); CREATE TABLE audit.marks (animal int REFERENCES animals);
 		CREATE FUNCTION write_log(jsonb) RETURNS void LANGUAGE sql AS 'INSERT INTO audit.log VALUES ($1)';
 		CREATE FUNCTION log() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM write_log(to_jsonb(OLD)); RETURN NULL; END $$;
-		CREATE TRIGGER logged AFTER DELETE ON animals FOR EACH ROW EXECUTE FUNCTION log();`+protect("forced", "ledger", "locked", "animals"), "cats")
+		CREATE TRIGGER logged AFTER DELETE ON animals FOR EACH ROW EXECUTE FUNCTION log();`+
+		protect("forced", "ledger", "locked", "animals"), "cats")
 	m.exec(`CREATE TABLE pets (tenant text, animal int REFERENCES animals ON DELETE CASCADE);` + protect("pets"))
 
 	m.requireRefusal("the table deals name several tenant columns (buyer, seller)", "ALTER TABLE forced NO FORCE", "the rule append_only",

@@ -171,7 +171,8 @@ func (e sqliteEngine) removeCopies(ctx context.Context, owned []*table) error {
 	if len(owned) == 0 {
 		return nil
 	}
-	const query = `SELECT name FROM sqlite_schema WHERE type = 'table' AND sql LIKE 'CREATE VIRTUAL TABLE%USING%fts5%' AND sql NOT LIKE '%fts5vocab%'`
+	const query = `SELECT name FROM sqlite_schema
+		WHERE type = 'table' AND sql LIKE 'CREATE VIRTUAL TABLE%USING%fts5%' AND sql NOT LIKE '%fts5vocab%'`
 	indexes, err := readTexts(ctx, e.sql, query)
 	if err != nil {
 		return fmt.Errorf("find the full-text indexes: %w", err)

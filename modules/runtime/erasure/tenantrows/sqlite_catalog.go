@@ -15,7 +15,8 @@ import (
 const (
 	selectSQLiteTables = `SELECT name, type = 'virtual' FROM pragma_table_list
 		WHERE schema = 'main' AND type IN ('table', 'virtual') AND name NOT GLOB 'sqlite_*'`
-	// selectSQLiteColumns yields the place of each column in the primary key, and whether it may be NULL there. A key without an index is the rowid.
+	// selectSQLiteColumns yields the place of each column in the primary key, and whether it may be NULL there.
+	// A key without an index is the rowid.
 	selectSQLiteColumns = `SELECT name, type, pk, pk AND NOT "notnull" AND EXISTS (SELECT 1 FROM pragma_index_list($1) WHERE origin = 'pk')
 		FROM pragma_table_xinfo($1) ORDER BY cid`
 	// selectSQLiteKeys separates the columns by line breaks. A key that names no columns refers to the primary key.

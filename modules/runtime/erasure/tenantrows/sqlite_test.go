@@ -23,7 +23,8 @@ func TestKeysThatOnlySQLiteHas(t *testing.T) {
 	t.Parallel()
 	m := openPlain(t, `CREATE TABLE Mixed (tenant text, k, PRIMARY KEY (k, tenant)) WITHOUT ROWID;
 		CREATE TABLE nullable (tenant text, rowid text PRIMARY KEY);`+protect("mixed", "nullable"))
-	m.exec(`INSERT INTO mixed VALUES ('a', 1), ('a', 0.1 + 0.2), ('a', 9e999), ('a', '1'), ('a', CAST(x'ff00ff' AS text)), ('a', x''), ('a', x'31'), ('b', 1);
+	m.exec(`INSERT INTO mixed VALUES ('a', 1), ('a', 0.1 + 0.2), ('a', 9e999), ('a', '1'), ('a', CAST(x'ff00ff' AS text)),
+		('a', x''), ('a', x'31'), ('b', 1);
 		INSERT INTO nullable VALUES ('a', NULL), ('b', NULL), ('a', NULL)`)
 
 	var want []string
@@ -39,8 +40,10 @@ func TestKeysThatOnlySQLiteHas(t *testing.T) {
 
 func TestFilesKeepNoDeletedBytes(t *testing.T) {
 	t.Parallel()
-	m := openPlain(t, `CREATE TABLE notes (id integer PRIMARY KEY, `+tenantColumn+`, body text); CREATE INDEX bodies ON notes (body);`+protect("notes"))
-	m.exec(numbers(3000) + `INSERT INTO notes (tenant, body) SELECT iif(i % 3, 'a', 'b'), iif(i % 3, 'zebra', 'horse') || hex(zeroblob(i % 100 * 30)) FROM n`)
+	m := openPlain(t, `CREATE TABLE notes (id integer PRIMARY KEY, `+tenantColumn+`, body text);
+		CREATE INDEX bodies ON notes (body);`+protect("notes"))
+	m.exec(numbers(3000) + `INSERT INTO notes (tenant, body)
+		SELECT iif(i % 3, 'a', 'b'), iif(i % 3, 'zebra', 'horse') || hex(zeroblob(i % 100 * 30)) FROM n`)
 	count := func(word string) (n int) {
 		for _, suffix := range []string{"", "-wal"} {
 			n += bytes.Count(storagetest.MustRead(t, filepath.Join(m.db.Dir(), "order.db"+suffix)), []byte(word))
