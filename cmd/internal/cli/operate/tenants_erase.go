@@ -169,7 +169,7 @@ func (o *eraseCommand) closeAndCopy(file *os.File) error {
 
 var erasurePoll = wake.Backoff{Min: 20 * time.Millisecond, Max: 500 * time.Millisecond}
 
-// waitWhile returns the first report for which isWaiting is false. It prints each thing that two reports in a row wait for, once.
+// waitWhile returns the first report for which isWaiting is false. It prints each thing that the erasure waits for longer, once.
 func (o *eraseCommand) waitWhile(isWaiting func(erasure.Report) bool) (erasure.Report, error) {
 	path := admin.ErasurePath + "?tenant=" + url.QueryEscape(o.tenant)
 	var before, printed []string
@@ -181,14 +181,16 @@ func (o *eraseCommand) waitWhile(isWaiting func(erasure.Report) bool) (erasure.R
 		if !isWaiting(report) {
 			return report, nil
 		}
+		delay := erasurePoll.Delay(polls)
 		for _, reason := range report.WaitingFor {
-			if slices.Contains(before, reason) && !slices.Contains(printed, reason) {
+			hasLasted := delay == erasurePoll.Max && slices.Contains(before, reason)
+			if hasLasted && !slices.Contains(printed, reason) {
 				fmt.Fprintf(o.cobra.ErrOrStderr(), "%s: %s\n", report.State, reason)
 				printed = append(printed, reason)
 			}
 		}
 		before = report.WaitingFor
-		if err := wake.Sleep(o.cobra.Context(), erasurePoll.Delay(polls)); err != nil {
+		if err := wake.Sleep(o.cobra.Context(), delay); err != nil {
 			return report, err
 		}
 	}
