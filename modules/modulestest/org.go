@@ -33,7 +33,8 @@ func (n *Node) NewOrg(t *testing.T, email string, roles ...string) Member {
 func (n *Node) Join(t *testing.T, orgID, email string, roles ...string) Member {
 	t.Helper()
 	m := n.signInOrUp(t, email)
-	_, err := Client[org.Operators](n, "org", contract.Node).AddMember(t.Context(), org.PersonRequest{Org: orgID, Person: m.User, Roles: roles})
+	_, err := Client[org.Operators](n, "org", contract.Node).AddMember(t.Context(),
+		org.PersonRequest{Org: orgID, Person: m.User, Roles: roles})
 	require.NoError(t, err, "cannot add %s to the organisation", email)
 	m.Org = orgID
 	return m
@@ -47,7 +48,8 @@ func (n *Node) signInOrUp(t *testing.T, email string) (m Member) {
 		return m
 	}
 	require.NoError(t, err, "cannot look for the account %s", email)
-	session, err := Client[user.Service](n, "user", contract.Gateway).Login(t.Context(), user.LoginRequest{Email: email, Password: Password})
+	session, err := Client[user.Service](n, "user", contract.Gateway).Login(t.Context(),
+		user.LoginRequest{Email: email, Password: Password})
 	require.NoError(t, err, "cannot sign in as %s: its password must be modulestest.Password", email)
 	return Member{User: account.ID, Token: session.AccessToken}
 }

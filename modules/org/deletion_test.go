@@ -3,12 +3,17 @@ package org_test
 import (
 	"net/http"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
 	"holon/modules/org"
+	"holon/modules/org/orgfx"
 	"holon/modules/user"
+	"holon/modules/user/userfx"
 	"holon/transport/contract"
 )
 
@@ -103,4 +108,21 @@ func TestErasureFromElsewhere(t *testing.T) {
 		eventually(t, func() bool { return len(c.logged(org.WasErased)) > 0 })
 		require.Empty(t, c.tablesWith(t, bo.User))
 	})
+}
+
+func TestRefusedErasureChangesNothing(t *testing.T) {
+	t.Parallel()
+	// A shared row refers to a tenant's row, so it is unclear who owns it.
+	migrations := fstest.MapFS{"00001_rooms.sql": {Data: []byte(`-- +holon portable
+-- +goose Up
+CREATE TABLE rooms (org text NOT NULL, id text NOT NULL, PRIMARY KEY (org, id));
+CREATE POLICY own_rows ON rooms USING (org = current_setting('app.org'));
+CREATE TABLE signs (org text, room text, FOREIGN KEY (org, room) REFERENCES rooms (org, id));`)}}
+	rooms := modules.New(contract.Contract{Module: "room", Major: 1}, modules.Database(migrations), modules.SharedTables("signs"))
+	all := []modules.Module{gatewayfx.Module(), userfx.Module(), orgfx.Module(), rooms}
+	c := clinic{Node: modulestest.Start(t, modulestest.Wire, all)}
+	ada := c.NewOrg(t, "ada@example.com")
+	c.send(t, ada, "DELETE /orgs/{org}").Problem(t, 409, "unclear_owner")
+	c.send(t, ada, "GET /orgs/{org}/erasure").Problem(t, 404, "tenant_not_found")
+	c.send(t, ada, "PATCH /orgs/{org}", object{"name": "North"}).OK(t, 200, "id", "name", "roles", "hosts")
 }

@@ -24,7 +24,8 @@ func TestInvitation(t *testing.T) {
 		require.Contains(t, c.Mails(t)[0].Text, `"Ada" (ada@example.com) invites you to join the organisation "Example".`)
 		require.Contains(t, c.Mails(t)[0].Text, "\nhttp://127.0.0.1:8080/invitations/accept#token=")
 		require.Empty(t, c.tablesWith(t, token["token"].(string)))
-		require.Equal(t, []org.Invitation{invitation}, decode[org.List[org.Invitation]](t, c.send(t, ada, "GET /orgs/{org}/invitations"), 200).Items)
+		open := decode[org.List[org.Invitation]](t, c.send(t, ada, "GET /orgs/{org}/invitations"), 200)
+		require.Equal(t, []org.Invitation{invitation}, open.Items)
 		require.Empty(t, decode[org.List[org.Invitation]](t, c.send(t, other, "GET /orgs/{org}/invitations"), 200).Items)
 		c.send(t, other, "DELETE /orgs/{org}/invitations/"+invitation.ID).Problem(t, 404, "invitation_not_found")
 		require.Equal(t, org.Offer{Org: ada.Org, Name: "Example", Email: "Bo@Example.com", Roles: []string{"nurse"}},
@@ -54,7 +55,8 @@ func TestInvitationWorksOnce(t *testing.T) {
 		_, token := c.invite(t, ada, "bo@example.com")
 		invitations := modulestest.Client[org.Invitations](c.Node, "org", contract.Gateway)
 		codes := inParallel(4, func(i int) modulestest.Reply {
-			_, err := invitations.AcceptInvitation(modulestest.As(t, fmt.Sprint("idp|", i)), org.TokenRequest{Token: token["token"].(string)})
+			ctx := modulestest.As(t, fmt.Sprint("idp|", i))
+			_, err := invitations.AcceptInvitation(ctx, org.TokenRequest{Token: token["token"].(string)})
 			return modulestest.Reply{Status: int(status.CodeOf(err))}
 		})
 		require.Equal(t, []int{0, int(status.Invalid), int(status.Invalid), int(status.Invalid)}, codes)
@@ -105,7 +107,7 @@ func TestLimitsOfInvitations(t *testing.T) {
 		invite := func(as modulestest.Member, email string) modulestest.Reply {
 			return c.send(t, as, "POST /orgs/{org}/invitations", object{"email": email})
 		}
-		for _, email := range []string{"", "bo", "Bo <bo@example.com>", "bo@example.com, cy@example.com", "bo@example.com\nBcc: cy@example.com"} {
+		for _, email := range []string{"", "bo", "Bo <bo@example.com>", "bo@b.example, cy@c.example", "bo@b.example\nBcc: cy@c.example"} {
 			invite(north, email).Problem(t, 422, "invalid")
 		}
 		_, token := c.invite(t, north, "bo@example.com")

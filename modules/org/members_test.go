@@ -142,7 +142,8 @@ func TestCreate(t *testing.T) {
 		create("b").Problem(t, 429, "daily_limit")
 
 		orgs := modulestest.Client[org.Service](c.Node, "org", contract.Gateway)
-		modulestest.Refused(t, errorOf(orgs.Create(modulestest.As(t, "deleted"), org.CreateRequest{Name: "A"})), status.PermissionDenied, "no_account")
+		_, err := orgs.Create(modulestest.As(t, "deleted"), org.CreateRequest{Name: "A"})
+		modulestest.Refused(t, err, status.PermissionDenied, "no_account")
 		require.NoError(t, errorOf(orgs.Create(modulestest.As(t, "idp|cy"), org.CreateRequest{Name: "A"})))
 	}, settings(func(s *orgfx.Settings) { s.MaxPerUser = 2 }))
 }

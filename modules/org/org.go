@@ -20,7 +20,7 @@ type Service interface {
 	// Rename changes the name, for an admin. The host names stay.
 	//holon:idempotent
 	Rename(ctx context.Context, r RenameRequest) (Org, error)
-	// Delete ends all access, and begins to erase the organisation in every module, for an owner. If the erasure is refused, nothing changes.
+	// Delete ends all access, and begins to erase the organisation in every module, for an owner. A refusal changes nothing.
 	Delete(ctx context.Context, r struct{}) (Erasure, error)
 	// GetErasure returns the state of an erasure to the person who has deleted the organisation, and NotFound to all others.
 	//holon:idempotent

@@ -14,13 +14,13 @@ import (
 
 // Settings is the section `org` of the configuration.
 type Settings struct {
-	URL            string        `yaml:"url" help:"public address of the gateway, such as https://app.example.com; links in invitations begin with it"`
-	InvitationPage string        `yaml:"invitation_page" help:"URL of your own page for invitations; empty means the built-in page below url"`
+	URL            string        `yaml:"url" help:"public address of the gateway for invitations, such as https://app.example.com"`
+	InvitationPage string        `yaml:"invitation_page" help:"URL of your own page for invitations; empty means the built-in page"`
 	InvitationTTL  time.Duration `yaml:"invitation_ttl" help:"how long an invitation is valid; 1m to 2160h"`
-	Domain         string        `yaml:"domain" help:"domain below which each organisation has a host name, such as example.com; empty means none"`
-	MaxPerUser     int           `yaml:"max_per_user" help:"how many organisations a user may belong to, and may create in a day; 1 to 10000"`
+	Domain         string        `yaml:"domain" help:"domain below which each organisation has a host name, such as example.com"`
+	MaxPerUser     int           `yaml:"max_per_user" help:"organisations that a user may belong to, and create in a day; 1 to 10000"`
 	MaxInvitations int           `yaml:"max_invitations" help:"how many open invitations an organisation may have; 1 to 5000"`
-	MaxMailsPerDay int           `yaml:"max_mails_per_day" help:"how many invitations a user may send in a day, in all organisations; 1 to 100000"`
+	MaxMailsPerDay int           `yaml:"max_mails_per_day" help:"how many invitations a user may send in a day; 1 to 100000"`
 	MaxKeys        int           `yaml:"max_keys" help:"how many API keys an organisation may have; 1 to 5000"`
 }
 

@@ -20,7 +20,8 @@ const personHelp = "PERSON is the address or the ID of an account, or ISSUER|SUB
 
 func newOrgCommand(e program.CommandEnvironment) *cobra.Command {
 	c := cmdutil.CommandGroup(&cobra.Command{Use: "org", Short: "manage organisations, their members and their host names"},
-		newOrgListCommand(e), newOrgShowCommand(e), newOrgCreateCommand(e), newOrgAddCommand(e), newOrgRemoveCommand(e), newOrgHostsCommand(e))
+		newOrgListCommand(e), newOrgShowCommand(e), newOrgCreateCommand(e),
+		newOrgAddCommand(e), newOrgRemoveCommand(e), newOrgHostsCommand(e))
 	if !e.Program.HasOrgModule() {
 		return cmdutil.Disable(c, "needs holon's module org, which this program does not have: add orgfx.Module() to its modules")
 	}

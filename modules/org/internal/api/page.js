@@ -14,6 +14,7 @@ const signInForm = /** @type {HTMLFormElement} */ (document.getElementById('sign
 const token = new URLSearchParams(location.hash.slice(1)).get('token') ?? ''
 
 const deadLinkText = 'This link no longer works. It has expired, or was used, revoked or replaced. Ask for a new invitation.'
+const unverifiedText = 'First open the link in the mail that verifies your address. Then sign in here.'
 
 /** @type {Offer} */
 let offer = { org: '', name: '', email: '' }
@@ -81,7 +82,7 @@ async function accept(form, authorization) {
 /** @param {Record<string, unknown>} fields */
 async function signIn({ email, password }) {
   const session = await send('POST', '../sessions', { email, password })
-  if (session.code === 'email_not_verified') return show('First open the link in the mail that verifies your address. Then sign in here.', signInForm)
+  if (session.code === 'email_not_verified') return show(unverifiedText, signInForm)
   if (session.status !== 201) return show(describeFailure(session), signUpForm, signInForm)
   const authorization = `${session.body.token_type} ${session.body.access_token}`
   await accept(signInForm, authorization)

@@ -40,7 +40,7 @@ func addOrgRoutes(a *web.API, s org.Service, d *directory.Directory) {
 	web.Bind(a, web.Route{Method: http.MethodDelete, Path: "/orgs/{org}", ID: "delete-org", Summary: "Delete an organisation",
 		About:  "Ends all access, and begins to erase the organisation's data in every module. That cannot be undone.",
 		Tenant: org.InPath(org.Owner), Status: http.StatusAccepted, Codes: conflict}, changingAccess(d, s.Delete))
-	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orgs/{org}/erasure", ID: "get-org-erasure", Summary: "Read the state of an erasure",
+	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orgs/{org}/erasure", ID: "get-org-erasure", Summary: "Follow an erasure",
 		About: "For the person who has deleted the organisation, for 30 days.", Codes: notFound}, s.GetErasure)
 }
 
@@ -65,8 +65,7 @@ func addInvitationRoutes(a *web.API, s org.Invitations, d *directory.Directory) 
 	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orgs/{org}/invitations", ID: "list-org-invitations",
 		Summary: "List the open invitations", Tenant: org.InPath(org.Admin)}, s.ListInvitations)
 	web.Bind(a, web.Route{Method: http.MethodDelete, Path: "/orgs/{org}/invitations/{id}", ID: "revoke-org-invitation",
-		Summary: "Revoke an invitation",
-		Tenant:  org.InPath(org.Admin), Status: http.StatusNoContent, Codes: notFound}, s.RevokeInvitation)
+		Summary: "Revoke an invitation", Tenant: org.InPath(org.Admin), Status: http.StatusNoContent, Codes: notFound}, s.RevokeInvitation)
 	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/invitations/check", ID: "check-org-invitation", Summary: "Read an invitation",
 		About: "Does not use the invitation up.", Access: web.Public}, s.CheckInvitation)
 	web.Bind(a, web.Route{Method: http.MethodPost, Path: PagePath, ID: "accept-org-invitation", Summary: "Accept an invitation",

@@ -38,8 +38,8 @@ func New(module org.Directory, ownRoles []string, log *slog.Logger) *Directory {
 // Roles implements web.TenantDirectory.
 func (d *Directory) Roles() []string { return d.roles }
 
-// Find implements web.TenantDirectory. It never refuses by a cached result, so a new member or role works at once, and an outsider causes the
-// same call whether or not the organisation exists.
+// Find implements web.TenantDirectory. It never refuses by a cached result, so a new member or role works at once, and an outsider causes
+// the same call whether or not the organisation exists.
 func (d *Directory) Find(ctx context.Context, q web.TenantQuery) (web.Membership[string], error) {
 	query := org.AccessQuery{Org: q.Name, Host: q.Host, User: q.Caller.Subject}
 	if secret.IsOrgKey(q.Caller) {

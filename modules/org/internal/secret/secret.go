@@ -1,5 +1,5 @@
-// Package secret makes and recognizes the texts of API keys and invitation tokens. A secret has 200 random bits, so a plain SHA-256 protects
-// it well enough.
+// Package secret makes and recognizes the texts of API keys and invitation tokens. A secret has 200 random bits, so a plain SHA-256
+// protects it well enough.
 package secret
 
 import (

@@ -31,11 +31,13 @@ func (s *Service) callerRoles(ctx context.Context) (roleSet, error) {
 	if p.Module() {
 		return roleSet{org.Owner}, s.requireOrg(ctx)
 	}
-	var roles roleSet
-	query, caller := `SELECT m.roles FROM members m JOIN orgs o ON o.org = m.org WHERE o.org = $1 AND m.person = $2 AND NOT o.is_deleted`, p.Subject
+	query := `SELECT m.roles FROM members m JOIN orgs o ON o.org = m.org WHERE o.org = $1 AND m.person = $2 AND NOT o.is_deleted`
+	caller := p.Subject
 	if secret.IsOrgKey(p) {
-		query, caller = `SELECT k.roles FROM api_keys k JOIN orgs o ON o.org = k.org WHERE o.org = $1 AND k.id = $2 AND NOT o.is_deleted`, p.Key
+		query = `SELECT k.roles FROM api_keys k JOIN orgs o ON o.org = k.org WHERE o.org = $1 AND k.id = $2 AND NOT o.is_deleted`
+		caller = p.Key
 	}
+	var roles roleSet
 	err = s.db.QueryRowContext(ctx, query, id, caller).Scan(&roles)
 	return usableBy(p, roles), ifNoRows(err, errOrgNotFound)
 }

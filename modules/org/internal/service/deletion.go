@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"holon/modules/org"
@@ -33,6 +34,9 @@ func (s *Service) Delete(ctx context.Context, _ struct{}) (org.Erasure, error) {
 		return org.Erasure{}, err
 	}
 	state, err := s.eraser.Erase(ctx)
+	if status.CodeOf(err) == status.Conflict { // the erasure was refused; after other errors it may be under way
+		err = errors.Join(err, s.exec(org.Current.None(ctx), `DELETE FROM deletions WHERE person = $1 AND org_id = $2`, person, id))
+	}
 	if err != nil {
 		return org.Erasure{}, err
 	}
@@ -49,7 +53,8 @@ func (s *Service) EndAccess(ctx context.Context) error {
 	}
 	// The organisation's own statements and events may be refused already.
 	return s.transact(org.Current.None(ctx), func(ctx context.Context) error {
-		marked, err := s.selectTexts(org.Current.All(ctx), `UPDATE orgs SET is_deleted = true WHERE org = $1 AND NOT is_deleted RETURNING org`, id)
+		marked, err := s.selectTexts(org.Current.All(ctx),
+			`UPDATE orgs SET is_deleted = true WHERE org = $1 AND NOT is_deleted RETURNING org`, id)
 		if err != nil || len(marked) == 0 {
 			return err
 		}

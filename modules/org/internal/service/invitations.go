@@ -18,10 +18,10 @@ import (
 )
 
 var (
-	errNoInvitationPage = status.New(status.Conflict, "invitations_not_set_up", "the link in an invitation needs the site's public address").
+	errNoInvitationPage = status.New(status.Conflict, "invitations_not_set_up", "an invitation's link needs the site's public address").
 				With(status.DetailHint, "the operator must set org.url, such as https://app.example.com")
 	errInvitationNotFound = status.New(status.NotFound, "invitation_not_found", "the organisation has no such invitation")
-	errInvalidInvitation  = status.New(status.Invalid, "invalid_invitation", "the invitation has expired, or was used, revoked or replaced").
+	errInvalidInvitation  = status.New(status.Invalid, "invalid_invitation", "the invitation has expired, or was used or revoked").
 				With(status.DetailHint, "ask an admin of the organisation for a new one")
 	errWrongAccount = status.New(status.PermissionDenied, "wrong_account", "the invitation is for another address than your account's").
 			With(status.DetailHint, "sign in or sign up with the invited address")
@@ -70,7 +70,8 @@ func mayInvite(inviter, offered roleSet) bool {
 func validateEmail(email string) error {
 	parsed, err := mail.ParseAddress(email)
 	if err != nil || parsed.Address != email || !contract.IsText(email) || len(email) > user.MaxEmail {
-		return status.New(status.Invalid, "", "email must be an address of at most %d bytes", user.MaxEmail).WithField("email", "is not valid")
+		return status.New(status.Invalid, "", "email must be an address of at most %d bytes", user.MaxEmail).
+			WithField("email", "is not valid")
 	}
 	return nil
 }
@@ -79,7 +80,7 @@ func validateEmail(email string) error {
 func (s *Service) makeRoomForInvitation(ctx context.Context, email string) error {
 	remaining, err := s.revokeInvitationsIf(ctx, func(i org.Invitation) bool { return strings.EqualFold(i.Email, email) })
 	if err == nil && remaining >= s.config.MaxInvitations {
-		return status.New(status.Conflict, "too_many_invitations", "the organisation has %d open invitations, which is the limit", remaining).
+		return status.New(status.Conflict, "too_many_invitations", "%d invitations are open, which is the limit", remaining).
 			With(status.DetailHint, "revoke some, or wait until they are accepted")
 	}
 	return err

@@ -62,7 +62,8 @@ func (s *Service) ListKeys(ctx context.Context, _ struct{}) (list org.List[org.K
 		return list, err
 	}
 	fields := func(k *org.Key) []any { return []any{&k.ID, &k.Name, scanRoles(&k.Roles), &k.CreatedAt, &k.ExpiresAt} }
-	list.Items, err = storage.Select(ctx, s.db, fields, `SELECT id, name, roles, created_at, expires_at FROM api_keys ORDER BY created_at, id`)
+	list.Items, err = storage.Select(ctx, s.db, fields,
+		`SELECT id, name, roles, created_at, expires_at FROM api_keys ORDER BY created_at, id`)
 	return list, err
 }
 

@@ -18,8 +18,8 @@ const invitationText = `%s invites you to join the organisation "%s". To accept,
 The link works once, until %s. If you did not expect this mail, you can ignore it.
 `
 
-// MailInvitation is the job that sends an invitation's link. It makes the token itself, so that nothing but the mail has it. If the job runs
-// again, only the link in the newer mail works.
+// MailInvitation is the job that sends an invitation's link. It makes the token itself, so that nothing but the mail has it. If the job
+// runs again, only the link in the newer mail works.
 func (s *Service) MailInvitation(ctx context.Context, e org.Changed, sender mail.Sender) error {
 	var invitation org.Invitation
 	var name string

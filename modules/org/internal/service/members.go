@@ -31,7 +31,8 @@ func (s *Service) ListMembers(ctx context.Context, r contract.PageRequest) (cont
 func (s *Service) readMembers(ctx context.Context, r contract.PageRequest) (contract.Page[org.Member], error) {
 	fields := func(m *org.Member) []any { return []any{&m.User, scanRoles(&m.Roles)} }
 	page, err := allMembers.Page(r, func(after string, limit int) ([]org.Member, error) {
-		return storage.Select(ctx, s.db, fields, `SELECT person, roles FROM members WHERE person > $1 ORDER BY person LIMIT $2`, after, limit)
+		return storage.Select(ctx, s.db, fields,
+			`SELECT person, roles FROM members WHERE person > $1 ORDER BY person LIMIT $2`, after, limit)
 	})
 	if err != nil {
 		return page, err
@@ -183,7 +184,8 @@ func (s *Service) requireOtherOwner(ctx context.Context, person string) error {
 func (s *Service) CheckAccountDeletion(ctx context.Context, r org.AccountRef) (struct{}, error) {
 	ids, err := s.selectTexts(org.Current.All(ctx), `SELECT m.org FROM members m JOIN orgs o ON o.org = m.org
 		WHERE m.person = $1 AND m.is_owner AND NOT o.is_deleted
-		AND NOT EXISTS (SELECT 1 FROM members other WHERE other.org = m.org AND other.is_owner AND other.person <> $1) ORDER BY m.org`, r.User)
+		AND NOT EXISTS (SELECT 1 FROM members other WHERE other.org = m.org AND other.is_owner AND other.person <> $1)
+		ORDER BY m.org`, r.User)
 	if len(ids) > 0 {
 		return struct{}{}, status.New(status.Conflict, "last_owner", "the account is the only owner of these organisations: %s",
 			strings.Join(ids, ", ")).With(status.DetailHint, "give each of them another owner first, or delete it")

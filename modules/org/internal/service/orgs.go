@@ -165,7 +165,8 @@ func (s *Service) ListAll(ctx context.Context, r contract.PageRequest) (contract
 // validateName accepts one line of text, for an organisation or a key.
 func validateName(name string) error {
 	if !contract.IsText(name) || strings.TrimSpace(name) == "" || utf8.RuneCountInString(name) > maxNameLength {
-		return status.New(status.Invalid, "", "a name must be one line of 1 to %d characters", maxNameLength).WithField("name", "is not valid")
+		return status.New(status.Invalid, "", "a name must be one line of 1 to %d characters", maxNameLength).
+			WithField("name", "is not valid")
 	}
 	return nil
 }

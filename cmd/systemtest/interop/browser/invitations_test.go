@@ -1,0 +1,114 @@
+package browser
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/transport/runtime/testkit/testenv"
+)
+
+// orgName would be an element if the page did not treat it as text.
+const orgName = "<b>North</b>"
+
+// TestInvitationPage accepts invitations with the keyboard: first without an account, and then with the account from the first.
+func TestInvitationPage(t *testing.T) {
+	testenv.Slow(t)
+	program := nodetest.Build(t, "cmd/systemtest/testdata/orgprogram")
+	t.Parallel()
+	for name, cookie := range map[string]string{"with a cookie": "session", "without a cookie": ""} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			program := program
+			program.Env = []string{"SESSION_COOKIE=" + cookie}
+			s := startOrgSite(t, program)
+			b := newTab(t, 360, cookie == "", chromedp.WithNewBrowserContext())
+
+			id, link := s.invite(t, customerEmail)
+			b.visit(link)
+			b.awaitInvitationPage("This invitation is for "+customerEmail, "name")
+			b.awaitText("h1", "Join "+orgName)
+			b.requireReadable("invitation-sign-up")
+			b.press("Jörg" + kb.Tab + "correct horse" + kb.Enter)
+			b.awaitInvitationPage("You are a member now.", "Continue to "+orgName)
+			require.Equal(t, s.node.URL+"/#org="+id, evalJS[string](b, "document.activeElement.href"))
+			require.NotContains(t, evalJS[string](b, "location.href"), "token")
+			b.requireReadable("invitation-accepted")
+			b.do(chromedp.Reload())
+			b.awaitInvitationPage("You are a member now.", "Continue to "+orgName)
+			b.visit(link)
+			b.awaitInvitationPage("This link no longer works.", "Go to the home page")
+
+			_, link = s.invite(t, customerEmail)
+			b.visit(link)
+			if cookie == "" {
+				require.Contains(t, string(s.node.RunCommand("user", "sessions", customerEmail)), "has no sessions")
+				b.awaitInvitationPage("sign up or sign in", "name")
+				b.press("Jörg" + kb.Tab + "another horse" + kb.Enter)
+				b.awaitInvitationPage("has an account already", "password")
+				b.press("wrong horse" + kb.Enter)
+				b.awaitInvitationPage("That did not work", "password")
+				evalJS[any](b, "document.activeElement.value = ''")
+				b.press("correct horse" + kb.Enter)
+			} else {
+				b.awaitInvitationPage("This invitation is for "+customerEmail, "Accept the invitation")
+				b.press(kb.Enter)
+			}
+			b.awaitInvitationPage("You are a member now.", "Continue to "+orgName)
+
+			if cookie != "" {
+				_, link = s.invite(t, "other@example.com")
+				b.visit(link)
+				b.awaitInvitationPage("This invitation is for other@example.com", "Accept the invitation")
+				b.press(kb.Enter)
+				b.awaitInvitationPage("sign up or sign in with that address", "name")
+			}
+			b.requireNoScriptErrors()
+		})
+	}
+}
+
+// orgSite is a node of orgprogram, with the token of a user who invites others.
+type orgSite struct {
+	node      *node
+	token     string
+	mailsRead int
+}
+
+func startOrgSite(t *testing.T, program nodetest.Program) *orgSite {
+	t.Helper()
+	n := &node{Node: program.StartWithoutWaiting(t, t.TempDir())}
+	n.AwaitReady()
+	const credentials = `"email":"ada@example.com","password":"correct horse"}`
+	require.Contains(t, n.post(t, "/users", "", `{"name":"Ada",`+credentials), "id")
+	return &orgSite{node: n, token: n.post(t, "/sessions", "", `{`+credentials)["access_token"].(string)}
+}
+
+// invite invites an address to a new organisation, and returns that organisation's ID and the link from the mail.
+func (s *orgSite) invite(t *testing.T, email string) (id, link string) {
+	t.Helper()
+	id = s.node.post(t, "/orgs", s.token, `{"name":"`+orgName+`"}`)["id"].(string)
+	require.Contains(t, s.node.post(t, "/orgs/"+id+"/invitations", s.token, `{"email":"`+email+`"}`), "id")
+	var files []string
+	require.Eventually(t, func() bool {
+		files, _ = filepath.Glob(filepath.Join(s.node.Dir, "mail", "*-org.eml")) // fails only for a malformed pattern
+		return len(files) > s.mailsRead
+	}, pageTimeout, pollInterval)
+	text, err := os.ReadFile(files[s.mailsRead])
+	require.NoError(t, err)
+	s.mailsRead++
+	return id, string(regexp.MustCompile(`http\S+#token=\S+`).Find(text))
+}
+
+// awaitInvitationPage waits until the page shows the message, and the focus is on the element with the given name or text.
+func (b *tab) awaitInvitationPage(message, focused string) {
+	b.t.Helper()
+	b.awaitTrue(`(message, focused) => document.querySelector('[role=status]').innerText.includes(message) &&
+		(document.activeElement.name || document.activeElement.innerText) === focused`, message, focused)
+}
