@@ -43,5 +43,7 @@ func adaptDirectory[T any](v contract.ContextValue[T], d web.TenantDirectory[T])
 		}
 		return httpapi.Membership{Tenant: tenant, IsMember: m.IsMember, Roles: m.Roles}, nil
 	}
-	return &httpapi.TenantDirectory{Name: tenancy.Name(v.Name), Roles: d.Roles(), Find: find, AuthenticateKey: d.AuthenticateKey}
+	return &httpapi.TenantDirectory{
+		Name: tenancy.Name(v.Name), Roles: d.Roles(), Find: find, IsKey: d.IsKey, AuthenticateKey: d.AuthenticateKey,
+	}
 }

@@ -59,8 +59,10 @@ func (d *clinicDirectory) Find(_ context.Context, q web.TenantQuery) (web.Member
 	return web.Membership[int]{Tenant: id, IsMember: q.Caller.Subject == "mo"}, nil
 }
 
-func (d *clinicDirectory) AuthenticateKey(_ context.Context, token string) (contract.Principal, bool, error) {
-	return contract.Principal{Subject: "north's key", Key: "1", Scopes: []string{contract.ScopeAll}}, token == "key", nil
+func (d *clinicDirectory) IsKey(token string) bool { return token == "key" }
+
+func (d *clinicDirectory) AuthenticateKey(context.Context, string) (contract.Principal, error) {
+	return contract.Principal{Subject: "north's key", Key: "1", Scopes: []string{contract.ScopeAll}}, nil
 }
 
 func (d *clinicDirectory) module(name string) modules.Module {

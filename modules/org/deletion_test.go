@@ -17,6 +17,20 @@ import (
 	"holon/transport/contract"
 )
 
+func TestOwnerWhoseAccountIsBeingDeletedDoesNotCount(t *testing.T) {
+	onBothEngines(t, func(t *testing.T, c *clinic) {
+		ada := c.NewOrg(t, "ada@example.com")
+		bo := c.Join(t, ada.Org, "bo@example.com", org.Owner)
+		_, err := modulestest.Client[org.Owners](c.Node, "org", "user").PrepareAccountDeletion(t.Context(), org.AccountRef{User: ada.User})
+		require.NoError(t, err)
+		c.send(t, bo, "DELETE /orgs/{org}/members/"+bo.User).Problem(t, 409, "last_owner")
+		c.send(t, bo, "DELETE /users/"+bo.User).Problem(t, 409, "last_owner")
+
+		c.Join(t, ada.Org, "ada@example.com", org.Owner) // the deletion has failed
+		requireDone(t, c.send(t, bo, "DELETE /orgs/{org}/members/"+bo.User))
+	})
+}
+
 func TestDeleteAccount(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, c *clinic) {
 		owned := c.NewOrg(t, "ada@example.com")

@@ -23,9 +23,10 @@ type Members interface {
 
 // Owners lets the user module keep the account of an organisation's last owner.
 type Owners interface {
-	// CheckAccountDeletion fails with Conflict "last_owner" if an organisation has no other owner than the user.
+	// PrepareAccountDeletion fails with Conflict "last_owner" if an organisation has no other owner than the user. Otherwise the user no
+	// longer counts as the owner who lets another leave.
 	//holon:idempotent callers=user
-	CheckAccountDeletion(ctx context.Context, r AccountRef) (struct{}, error)
+	PrepareAccountDeletion(ctx context.Context, r AccountRef) (struct{}, error)
 }
 
 // Member is a person in an organisation.

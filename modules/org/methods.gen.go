@@ -66,8 +66,8 @@ var RemoveMember = contract.Method[RemoveMemberRequest, struct{}]{Name: "org.rem
 var TransferOwnership = contract.Method[TransferRequest, struct{}]{Name: "org.transfer_ownership",
 	Callers: []contract.Caller{contract.Gateway}}
 
-// CheckAccountDeletion describes the method org.check_account_deletion. See [Owners.CheckAccountDeletion] for what it does.
-var CheckAccountDeletion = contract.Method[AccountRef, struct{}]{Name: "org.check_account_deletion", Idempotent: true,
+// PrepareAccountDeletion describes the method org.prepare_account_deletion. See [Owners.PrepareAccountDeletion] for what it does.
+var PrepareAccountDeletion = contract.Method[AccountRef, struct{}]{Name: "org.prepare_account_deletion", Idempotent: true,
 	Callers: []contract.Caller{"user"}}
 
 // Show describes the method org.show. See [Operators.Show] for what it does.
@@ -135,7 +135,7 @@ var methods = []contract.Described{
 	SetRoles,
 	RemoveMember,
 	TransferOwnership,
-	CheckAccountDeletion,
+	PrepareAccountDeletion,
 	Show,
 	CreateFor,
 	AddMember,

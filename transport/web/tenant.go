@@ -16,11 +16,12 @@ type TenantDirectory[T any] interface {
 	Roles() []string
 	// Find returns status.NotFound for an unknown tenant. After any other error, the request gets 503.
 	Find(ctx context.Context, q TenantQuery) (Membership[T], error)
-	// AuthenticateKey checks a bearer token if it is one of the directory's own API keys. For any other token, it must return false for
-	// isOwn without a lookup. An invalid key gets status.Unauthenticated.
+	// IsKey reports whether a bearer token has the form of the directory's own API keys. It must need no lookup.
+	IsKey(token string) bool
+	// AuthenticateKey checks a token for which IsKey is true. An invalid key gets status.Unauthenticated.
 	//
 	// p needs a Subject, a Key, and Scopes such as [contract.ScopeAll]. Its Roles are ignored, because Find supplies those in the tenant.
-	AuthenticateKey(ctx context.Context, token string) (p contract.Principal, isOwn bool, err error)
+	AuthenticateKey(ctx context.Context, token string) (p contract.Principal, err error)
 }
 
 // TenantQuery is what a request says about its tenant.

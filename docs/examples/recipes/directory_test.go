@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"testing"
 	"uuid"
@@ -38,8 +39,10 @@ func (d directory) Find(ctx context.Context, q web.TenantQuery) (web.Membership[
 	return web.Membership[uuid.UUID]{Tenant: c.ID, IsMember: isMember, Roles: roles}, err
 }
 
-func (d directory) AuthenticateKey(context.Context, string) (p contract.Principal, isOwn bool, err error) {
-	return contract.Principal{}, false, nil
+func (d directory) IsKey(string) bool { return false }
+
+func (d directory) AuthenticateKey(context.Context, string) (contract.Principal, error) {
+	return contract.Principal{}, errors.ErrUnsupported
 }
 
 func TestTenantDirectory(t *testing.T) {

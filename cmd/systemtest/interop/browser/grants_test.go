@@ -227,7 +227,7 @@ func walkThroughGrants(t *testing.T, site, dataDir string) {
 	olga.saveScreenshot(t.Name() + "-staff")
 	evalJS[any](olga, `[...document.querySelectorAll('#members li')].find(li => li.innerText.includes('Rita')).lastChild.click()`)
 	rita.awaitAbsent("#applications li, #detail:not([hidden])")
-	require.Equal(t, "Rita", evalJS[string](rita, "document.querySelector('#me').textContent"))
+	rita.awaitTrue("() => document.querySelector('#me').textContent === 'Rita'")
 	require.Equal(t, http.StatusNotFound, evalJS[int](rita, fmt.Sprintf("fetch(%q, {cache: 'no-store'}).then(r => r.status)", fakeURL)))
 	rita.saveScreenshot(t.Name() + "-removed")
 

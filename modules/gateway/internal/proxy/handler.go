@@ -172,6 +172,10 @@ func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, st *
 	st.writer.ResponseWriter = w
 	st.leaveLimiter = done
 	defer func() { st.releaseSlot(st.writer.status) }()
+	if err := st.tenantAccess.Confirm(r.Context(), c.Timeout); err != nil {
+		web.WriteProblem(w, r, err)
+		return
+	}
 	h.forwarder.serve(&st.writer, r, st, body)
 }
 

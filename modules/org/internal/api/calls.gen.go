@@ -47,7 +47,7 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(org.SetRoles, impl.SetRoles),
 		rpc.Handle(org.RemoveMember, impl.RemoveMember),
 		rpc.Handle(org.TransferOwnership, impl.TransferOwnership),
-		rpc.Handle(org.CheckAccountDeletion, impl.CheckAccountDeletion),
+		rpc.Handle(org.PrepareAccountDeletion, impl.PrepareAccountDeletion),
 		rpc.Handle(org.Show, impl.Show),
 		rpc.Handle(org.CreateFor, impl.CreateFor),
 		rpc.Handle(org.AddMember, impl.AddMember),
@@ -66,66 +66,66 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 // NewClient is the Client of module org. Its result implements every interface of the contract.
 func NewClient(link rpc.Link) org.Service {
 	return &generatedClient{
-		callFindAccess:           rpc.Bind(link, org.FindAccess),
-		callCheckKey:             rpc.Bind(link, org.CheckKey),
-		callListChanges:          rpc.Bind(link, org.ListChanges),
-		callInvite:               rpc.Bind(link, org.Invite),
-		callListInvitations:      rpc.Bind(link, org.ListInvitations),
-		callRevokeInvitation:     rpc.Bind(link, org.RevokeInvitation),
-		callCheckInvitation:      rpc.Bind(link, org.CheckInvitation),
-		callAcceptInvitation:     rpc.Bind(link, org.AcceptInvitation),
-		callCreateKey:            rpc.Bind(link, org.CreateKey),
-		callListKeys:             rpc.Bind(link, org.ListKeys),
-		callRevokeKey:            rpc.Bind(link, org.RevokeKey),
-		callListMembers:          rpc.Bind(link, org.ListMembers),
-		callSetRoles:             rpc.Bind(link, org.SetRoles),
-		callRemoveMember:         rpc.Bind(link, org.RemoveMember),
-		callTransferOwnership:    rpc.Bind(link, org.TransferOwnership),
-		callCheckAccountDeletion: rpc.Bind(link, org.CheckAccountDeletion),
-		callShow:                 rpc.Bind(link, org.Show),
-		callCreateFor:            rpc.Bind(link, org.CreateFor),
-		callAddMember:            rpc.Bind(link, org.AddMember),
-		callDropMember:           rpc.Bind(link, org.DropMember),
-		callChangeHosts:          rpc.Bind(link, org.ChangeHosts),
-		callCreate:               rpc.Bind(link, org.Create),
-		callListMine:             rpc.Bind(link, org.ListMine),
-		callGet:                  rpc.Bind(link, org.Get),
-		callRename:               rpc.Bind(link, org.Rename),
-		callDelete:               rpc.Bind(link, org.Delete),
-		callGetErasure:           rpc.Bind(link, org.GetErasure),
-		callListAll:              rpc.Bind(link, org.ListAll),
+		callFindAccess:             rpc.Bind(link, org.FindAccess),
+		callCheckKey:               rpc.Bind(link, org.CheckKey),
+		callListChanges:            rpc.Bind(link, org.ListChanges),
+		callInvite:                 rpc.Bind(link, org.Invite),
+		callListInvitations:        rpc.Bind(link, org.ListInvitations),
+		callRevokeInvitation:       rpc.Bind(link, org.RevokeInvitation),
+		callCheckInvitation:        rpc.Bind(link, org.CheckInvitation),
+		callAcceptInvitation:       rpc.Bind(link, org.AcceptInvitation),
+		callCreateKey:              rpc.Bind(link, org.CreateKey),
+		callListKeys:               rpc.Bind(link, org.ListKeys),
+		callRevokeKey:              rpc.Bind(link, org.RevokeKey),
+		callListMembers:            rpc.Bind(link, org.ListMembers),
+		callSetRoles:               rpc.Bind(link, org.SetRoles),
+		callRemoveMember:           rpc.Bind(link, org.RemoveMember),
+		callTransferOwnership:      rpc.Bind(link, org.TransferOwnership),
+		callPrepareAccountDeletion: rpc.Bind(link, org.PrepareAccountDeletion),
+		callShow:                   rpc.Bind(link, org.Show),
+		callCreateFor:              rpc.Bind(link, org.CreateFor),
+		callAddMember:              rpc.Bind(link, org.AddMember),
+		callDropMember:             rpc.Bind(link, org.DropMember),
+		callChangeHosts:            rpc.Bind(link, org.ChangeHosts),
+		callCreate:                 rpc.Bind(link, org.Create),
+		callListMine:               rpc.Bind(link, org.ListMine),
+		callGet:                    rpc.Bind(link, org.Get),
+		callRename:                 rpc.Bind(link, org.Rename),
+		callDelete:                 rpc.Bind(link, org.Delete),
+		callGetErasure:             rpc.Bind(link, org.GetErasure),
+		callListAll:                rpc.Bind(link, org.ListAll),
 	}
 }
 
 type generatedClient struct {
-	callFindAccess           func(context.Context, org.AccessQuery) (org.Access, error)
-	callCheckKey             func(context.Context, org.KeyQuery) (org.Access, error)
-	callListChanges          func(context.Context, org.Position) (org.Changes, error)
-	callInvite               func(context.Context, org.InviteRequest) (org.Invitation, error)
-	callListInvitations      func(context.Context, struct{}) (org.List[org.Invitation], error)
-	callRevokeInvitation     func(context.Context, org.ItemRef) (struct{}, error)
-	callCheckInvitation      func(context.Context, org.TokenRequest) (org.Offer, error)
-	callAcceptInvitation     func(context.Context, org.TokenRequest) (org.Org, error)
-	callCreateKey            func(context.Context, org.CreateKeyRequest) (org.NewKey, error)
-	callListKeys             func(context.Context, struct{}) (org.List[org.Key], error)
-	callRevokeKey            func(context.Context, org.ItemRef) (struct{}, error)
-	callListMembers          func(context.Context, contract.PageRequest) (contract.Page[org.Member], error)
-	callSetRoles             func(context.Context, org.SetRolesRequest) (struct{}, error)
-	callRemoveMember         func(context.Context, org.RemoveMemberRequest) (struct{}, error)
-	callTransferOwnership    func(context.Context, org.TransferRequest) (struct{}, error)
-	callCheckAccountDeletion func(context.Context, org.AccountRef) (struct{}, error)
-	callShow                 func(context.Context, org.ShowRequest) (org.Details, error)
-	callCreateFor            func(context.Context, org.CreateForRequest) (org.Details, error)
-	callAddMember            func(context.Context, org.PersonRequest) (org.Member, error)
-	callDropMember           func(context.Context, org.PersonRequest) (org.Member, error)
-	callChangeHosts          func(context.Context, org.HostsRequest) (org.List[string], error)
-	callCreate               func(context.Context, org.CreateRequest) (org.Org, error)
-	callListMine             func(context.Context, struct{}) (org.List[org.Org], error)
-	callGet                  func(context.Context, struct{}) (org.Org, error)
-	callRename               func(context.Context, org.RenameRequest) (org.Org, error)
-	callDelete               func(context.Context, struct{}) (org.Erasure, error)
-	callGetErasure           func(context.Context, org.Ref) (org.Erasure, error)
-	callListAll              func(context.Context, contract.PageRequest) (contract.Page[org.Summary], error)
+	callFindAccess             func(context.Context, org.AccessQuery) (org.Access, error)
+	callCheckKey               func(context.Context, org.KeyQuery) (org.Access, error)
+	callListChanges            func(context.Context, org.Position) (org.Changes, error)
+	callInvite                 func(context.Context, org.InviteRequest) (org.Invitation, error)
+	callListInvitations        func(context.Context, struct{}) (org.List[org.Invitation], error)
+	callRevokeInvitation       func(context.Context, org.ItemRef) (struct{}, error)
+	callCheckInvitation        func(context.Context, org.TokenRequest) (org.Offer, error)
+	callAcceptInvitation       func(context.Context, org.TokenRequest) (org.Org, error)
+	callCreateKey              func(context.Context, org.CreateKeyRequest) (org.NewKey, error)
+	callListKeys               func(context.Context, struct{}) (org.List[org.Key], error)
+	callRevokeKey              func(context.Context, org.ItemRef) (struct{}, error)
+	callListMembers            func(context.Context, contract.PageRequest) (contract.Page[org.Member], error)
+	callSetRoles               func(context.Context, org.SetRolesRequest) (struct{}, error)
+	callRemoveMember           func(context.Context, org.RemoveMemberRequest) (struct{}, error)
+	callTransferOwnership      func(context.Context, org.TransferRequest) (struct{}, error)
+	callPrepareAccountDeletion func(context.Context, org.AccountRef) (struct{}, error)
+	callShow                   func(context.Context, org.ShowRequest) (org.Details, error)
+	callCreateFor              func(context.Context, org.CreateForRequest) (org.Details, error)
+	callAddMember              func(context.Context, org.PersonRequest) (org.Member, error)
+	callDropMember             func(context.Context, org.PersonRequest) (org.Member, error)
+	callChangeHosts            func(context.Context, org.HostsRequest) (org.List[string], error)
+	callCreate                 func(context.Context, org.CreateRequest) (org.Org, error)
+	callListMine               func(context.Context, struct{}) (org.List[org.Org], error)
+	callGet                    func(context.Context, struct{}) (org.Org, error)
+	callRename                 func(context.Context, org.RenameRequest) (org.Org, error)
+	callDelete                 func(context.Context, struct{}) (org.Erasure, error)
+	callGetErasure             func(context.Context, org.Ref) (org.Erasure, error)
+	callListAll                func(context.Context, contract.PageRequest) (contract.Page[org.Summary], error)
 }
 
 func (c *generatedClient) FindAccess(ctx context.Context, r org.AccessQuery) (org.Access, error) {
@@ -188,8 +188,8 @@ func (c *generatedClient) TransferOwnership(ctx context.Context, r org.TransferR
 	return c.callTransferOwnership(ctx, r)
 }
 
-func (c *generatedClient) CheckAccountDeletion(ctx context.Context, r org.AccountRef) (struct{}, error) {
-	return c.callCheckAccountDeletion(ctx, r)
+func (c *generatedClient) PrepareAccountDeletion(ctx context.Context, r org.AccountRef) (struct{}, error) {
+	return c.callPrepareAccountDeletion(ctx, r)
 }
 
 func (c *generatedClient) Show(ctx context.Context, r org.ShowRequest) (org.Details, error) {

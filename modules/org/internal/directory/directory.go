@@ -79,23 +79,23 @@ func admits(rule contract.TenantRule, m web.Membership[string]) bool {
 	return rule.IsOpen || hasRole || (m.IsMember && len(rule.Roles) == 0)
 }
 
+// IsKey implements web.TenantDirectory.
+func (d *Directory) IsKey(token string) bool { return secret.KeyID(token) != "" }
+
 // AuthenticateKey implements web.TenantDirectory.
-func (d *Directory) AuthenticateKey(ctx context.Context, token string) (p contract.Principal, isOwn bool, err error) {
+func (d *Directory) AuthenticateKey(ctx context.Context, token string) (p contract.Principal, err error) {
 	id := secret.KeyID(token)
-	if id == "" {
-		return p, false, nil
-	}
 	query := org.KeyQuery{ID: id, Digest: secret.Digest(token)}
 	access, ok := d.cache.get(query)
 	hasExpired := access.ExpiresAt != nil && !time.Now().Before(*access.ExpiresAt)
 	if !ok || hasExpired {
 		began := time.Now()
 		if access, err = d.module.CheckKey(ctx, query); err != nil {
-			return p, true, err
+			return p, err
 		}
 		d.cache.put(query, access, began)
 	}
-	return secret.KeyPrincipal(id), true, nil
+	return secret.KeyPrincipal(id), nil
 }
 
 // Invalidate ends the results for an organisation that a request to this gateway has changed, so that the client's next request sees

@@ -246,22 +246,20 @@ func TestRestoreDropsAllResults(t *testing.T) {
 
 func TestKeyExpires(t *testing.T) {
 	run(t, func(t *testing.T, d *Directory, m *fakeModule) {
-		_, isOwn, err := d.AuthenticateKey(t.Context(), "holon_aaaaaaaaaaaaaaaa_aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa")
-		require.NoError(t, err)
-		require.False(t, isOwn)
+		require.False(t, d.IsKey("holon_aaaaaaaaaaaaaaaa_aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"))
 
 		m.with(func() { m.keyExpiry = new(time.Now().Add(10 * time.Second)) })
 		id, text := secret.NewKey()
+		require.True(t, d.IsKey(text))
 		for range 10 {
-			p, isOwn, err := d.AuthenticateKey(t.Context(), text)
+			p, err := d.AuthenticateKey(t.Context(), text)
 			require.NoError(t, err)
-			require.True(t, isOwn)
 			require.Equal(t, id, p.Key)
 			synctest.Sleep(time.Second)
 		}
 		finds, _ := m.calls()
 		require.Equal(t, 1, finds)
-		_, _, err = d.AuthenticateKey(t.Context(), text)
+		_, err := d.AuthenticateKey(t.Context(), text)
 		require.Equal(t, status.Unauthenticated, status.CodeOf(err))
 	})
 }

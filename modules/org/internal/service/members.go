@@ -129,9 +129,6 @@ func (s *Service) insertMember(ctx context.Context, person string, roles roleSet
 }
 
 func (s *Service) updateMember(ctx context.Context, person string, before, after roleSet) error {
-	if slices.Equal(before, after) {
-		return nil
-	}
 	if before.isOwner() && !after.isOwner() {
 		if err := s.requireOtherOwner(ctx, person); err != nil {
 			return err
@@ -139,6 +136,9 @@ func (s *Service) updateMember(ctx context.Context, person string, before, after
 	}
 	if err := s.exec(ctx, `UPDATE members SET roles = $2, is_owner = $3 WHERE person = $1`, person, after, after.isOwner()); err != nil {
 		return err
+	}
+	if slices.Equal(before, after) {
+		return nil
 	}
 	if err := s.revokeInvitationsBeyond(ctx, person, after); err != nil {
 		return err
@@ -180,15 +180,24 @@ func (s *Service) requireOtherOwner(ctx context.Context, person string) error {
 	return err
 }
 
-// CheckAccountDeletion implements org.Owners.
-func (s *Service) CheckAccountDeletion(ctx context.Context, r org.AccountRef) (struct{}, error) {
-	ids, err := s.selectTexts(org.Current.All(ctx), `SELECT m.org FROM members m JOIN orgs o ON o.org = m.org
+// PrepareAccountDeletion implements org.Owners. The event about the deletion may take long, so the person stops counting as an owner now.
+func (s *Service) PrepareAccountDeletion(ctx context.Context, r org.AccountRef) (struct{}, error) {
+	return struct{}{}, s.transact(org.Current.All(ctx), func(ctx context.Context) error {
+		if err := s.requireOtherOwnerInAll(ctx, r.User); err != nil {
+			return err
+		}
+		return s.exec(ctx, `UPDATE members SET is_owner = false WHERE person = $1 AND is_owner`, r.User)
+	})
+}
+
+func (s *Service) requireOtherOwnerInAll(ctx context.Context, person string) error {
+	ids, err := s.selectTexts(ctx, `SELECT m.org FROM members m JOIN orgs o ON o.org = m.org
 		WHERE m.person = $1 AND m.is_owner AND NOT o.is_deleted
 		AND NOT EXISTS (SELECT 1 FROM members other WHERE other.org = m.org AND other.is_owner AND other.person <> $1)
-		ORDER BY m.org`, r.User)
+		ORDER BY m.org`, person)
 	if len(ids) > 0 {
-		return struct{}{}, status.New(status.Conflict, "last_owner", "the account is the only owner of these organisations: %s",
+		return status.New(status.Conflict, "last_owner", "the account is the only owner of these organisations: %s",
 			strings.Join(ids, ", ")).With(status.DetailHint, "give each of them another owner first, or delete it")
 	}
-	return struct{}{}, err
+	return err
 }

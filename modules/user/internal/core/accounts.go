@@ -249,7 +249,7 @@ func (a *Accounts) Delete(ctx context.Context, req user.DeleteRequest) (user.Del
 		return user.DeleteReply{}, err
 	}
 	if a.owners != nil {
-		if _, err := a.owners.CheckAccountDeletion(ctx, org.AccountRef{User: req.ID}); err != nil {
+		if _, err := a.owners.PrepareAccountDeletion(ctx, org.AccountRef{User: req.ID}); err != nil {
 			return user.DeleteReply{}, err
 		}
 	}

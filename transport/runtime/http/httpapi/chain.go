@@ -89,6 +89,9 @@ func (ch *routeChain) steps() huma.Middlewares {
 	if ch.guard != nil && r.StreamType == "" {
 		chain = append(chain, ch.limitConcurrency)
 	}
+	if r.Tenant != nil {
+		chain = append(chain, ch.confirmTenantAccess)
+	}
 	if r.NeedsClient && ch.clientAddr != nil {
 		chain = append(chain, ch.addClientAddrToContext)
 	}

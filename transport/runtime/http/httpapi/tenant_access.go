@@ -13,8 +13,8 @@ import (
 	"holon/transport/status"
 )
 
-// TenantAccess is the access of one request to the tenant that it names. Use it as the request's Authenticator, then call Admit, and for a
-// stream Watch.
+// TenantAccess is the access of one request to the tenant that it names. Use it as the request's Authenticator, then call Admit, before the
+// handler Confirm, and for a stream Watch.
 type TenantAccess struct {
 	gate    *TenantGate
 	request *http.Request

@@ -22,7 +22,8 @@ type TenantDirectory struct {
 	Name            tenancy.Name
 	Roles           []string
 	Find            func(context.Context, TenantQuery) (Membership, error)
-	AuthenticateKey func(ctx context.Context, token string) (p contract.Principal, isOwn bool, err error)
+	IsKey           func(token string) bool
+	AuthenticateKey func(ctx context.Context, token string) (contract.Principal, error)
 }
 
 // TenantQuery has the fields of web.TenantQuery.

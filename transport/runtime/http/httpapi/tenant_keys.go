@@ -16,21 +16,18 @@ import (
 var errTooManyInvalidKeys = status.New(status.Exhausted, "too_many_invalid_keys", "too many invalid API keys have come from this address").
 	With(status.DetailRetryAfter, "1")
 
-// Authenticate gives the token to the directory, and then to the gateway's own Authenticator if it is no key of the directory.
+// Authenticate gives a key of the directory to it, and any other token to the gateway's own Authenticator.
 func (a *TenantAccess) Authenticate(ctx context.Context, token string) (contract.Principal, error) {
+	if !a.gate.directory.IsKey(token) {
+		return a.others.Authenticate(ctx, token)
+	}
 	failures := a.gate.keyFailures
 	allowance := failures.allowanceOf(a.clientAddr())
 	if allowance.Tokens() < 1 && !failures.wasValid(token) {
-		p, err := a.others.Authenticate(ctx, token)
-		if status.CodeOf(err) == status.Unauthenticated {
-			err = errTooManyInvalidKeys // it may be a valid key, which its client must not discard
-		}
-		return p, err
+		return contract.Principal{}, errTooManyInvalidKeys // it may be a valid key, which its client must not discard
 	}
-	p, isOwn, err := a.gate.authenticateKey(ctx, token)
+	p, err := a.gate.authenticateKey(ctx, token)
 	switch {
-	case !isOwn:
-		return a.others.Authenticate(ctx, token)
 	case err == nil:
 		a.key = token
 		failures.markValid(token)
@@ -49,25 +46,23 @@ func (a *TenantAccess) clientAddr() netip.Addr {
 }
 
 // authenticateKey protects the gateway from mistakes in the directory's AuthenticateKey.
-func (g *TenantGate) authenticateKey(ctx context.Context, token string) (p contract.Principal, isOwn bool, err error) {
+func (g *TenantGate) authenticateKey(ctx context.Context, token string) (p contract.Principal, err error) {
 	err = recoverAsError(func() (err error) {
-		p, isOwn, err = g.directory.AuthenticateKey(ctx, token)
+		p, err = g.directory.AuthenticateKey(ctx, token)
 		return err
 	})
 	switch {
 	case isAuthRefusal(err):
-		return contract.Principal{}, true, err
+		return contract.Principal{}, err
 	case status.CodeOf(err) == status.NotFound:
-		return contract.Principal{}, true, errInvalidToken.WithCause(err)
+		return contract.Principal{}, errInvalidToken.WithCause(err)
 	case err != nil:
-		return contract.Principal{}, true, g.outageError(ctx, err)
-	case !isOwn:
-		return contract.Principal{}, false, nil
+		return contract.Principal{}, g.outageError(ctx, err)
 	case p.Subject == "" || p.Key == "" || p.Module():
 		err = fmt.Errorf("AuthenticateKey returned the Subject %q and the Key %q: set both, and name no module", p.Subject, p.Key)
-		return contract.Principal{}, true, g.outageError(ctx, err)
+		return contract.Principal{}, g.outageError(ctx, err)
 	}
-	return contract.Principal{Subject: p.Subject, Key: p.Key, Scopes: p.Scopes}, true, nil
+	return contract.Principal{Subject: p.Subject, Key: p.Key, Scopes: p.Scopes}, nil
 }
 
 const (

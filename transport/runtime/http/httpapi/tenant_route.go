@@ -71,6 +71,11 @@ func (ch *routeChain) admitToTenant(c huma.Context, next func(huma.Context)) {
 	next(huma.WithContext(c, ctx))
 }
 
+// confirmTenantAccess is the last step. It keeps a caller who was removed while the request has waited from the handler.
+func (ch *routeChain) confirmTenantAccess(c huma.Context, next func(huma.Context)) {
+	ch.rejectOrContinue(tenantAccessOf(c.Context()).Confirm(c.Context(), ch.route.Timeout), c, next)
+}
+
 // documentTenant adds a route's rule to its operation in the OpenAPI document.
 func documentTenant(op *huma.Operation, rule *contract.TenantRule) {
 	if rule == nil {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -75,17 +76,16 @@ func (c *clinics) find(ctx context.Context, q httpapi.TenantQuery) (httpapi.Memb
 	return httpapi.Membership{Tenant: tenancy.Name(clinic.Name).Of(ctx), IsMember: isMember, Roles: roles}, err
 }
 
-func (c *clinics) authenticateKey(_ context.Context, token string) (contract.Principal, bool, error) {
-	if !strings.HasPrefix(token, "key-") {
-		return contract.Principal{}, false, nil
-	}
+func (c *clinics) isKey(token string) bool { return strings.HasPrefix(token, "key-") }
+
+func (c *clinics) authenticateKey(_ context.Context, token string) (contract.Principal, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.keyLookups++
 	if !c.keys[token] {
-		return contract.Principal{}, true, status.New(status.Unauthenticated, "invalid_api_key", "no such key")
+		return contract.Principal{}, status.New(status.Unauthenticated, "invalid_api_key", "no such key")
 	}
-	return contract.Principal{Subject: token, Key: token, Roles: []string{contract.RoleAdmin}}, true, nil
+	return contract.Principal{Subject: token, Key: token, Roles: []string{contract.RoleAdmin}}, nil
 }
 
 // authenticateClinicUser accepts any name as a token. root is the program's admin, and eve claims roles in a tenant.
@@ -93,6 +93,8 @@ func authenticateClinicUser(_ context.Context, token string) (contract.Principal
 	switch {
 	case strings.HasPrefix(token, "key-"):
 		return contract.Principal{}, status.New(status.Unauthenticated, "invalid_token", "the token is not valid")
+	case token == "expired":
+		return contract.Principal{}, status.New(status.Unauthenticated, "token_expired", "the token has expired")
 	case token == "root":
 		return contract.Principal{Subject: token, Roles: []string{contract.RoleAdmin}}, nil
 	case token == "eve":
@@ -109,7 +111,7 @@ func (c *clinics) addTo(p *httpapi.Params) {
 		return netip.MustParseAddr(cmp.Or(r.Header.Get("From"), "192.0.2.1"))
 	}
 	p.Surfaces = append(p.Surfaces, httpapi.Surface{Module: "clinics", Directory: &httpapi.TenantDirectory{
-		Name: tenancy.Name(clinic.Name), Roles: []string{"nurse", "admin"}, Find: c.find, AuthenticateKey: c.authenticateKey,
+		Name: tenancy.Name(clinic.Name), Roles: []string{"nurse", "admin"}, Find: c.find, IsKey: c.isKey, AuthenticateKey: c.authenticateKey,
 	}})
 }
 
@@ -290,6 +292,7 @@ func TestInvalidKeysCostFewLookups(t *testing.T) {
 		require.Equal(t, 1+100, directory.keyLookups)
 		require.Equal(t, "id-north member", get("mo"))
 		require.Equal(t, "id-north member nurse", get("key-n"), "it was valid before")
+		require.Equal(t, "401 token_expired", get("expired"), "its client must refresh it")
 		require.Equal(t, "429 too_many_invalid_keys", get("key-new"))
 		var fromOthers []string
 		for i := range 8 { // an address may share its allowance
@@ -298,6 +301,40 @@ func TestInvalidKeysCostFewLookups(t *testing.T) {
 		require.Contains(t, fromOthers, "401 invalid_api_key")
 		<-time.After(time.Second)
 		require.Equal(t, "id-north member", get("key-new"))
+	})
+}
+
+// slowBody runs a function before it yields its first byte.
+type slowBody struct {
+	io.Reader
+
+	meanwhile func()
+}
+
+func (b slowBody) Read(p []byte) (int, error) {
+	b.meanwhile()
+	return b.Reader.Read(p)
+}
+
+func TestSlowBodyDoesNotOutlastItsMembership(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		directory := newClinics()
+		e := newTestAPI(t, func(a *web.API) {
+			web.Bind(a, web.Route{Method: http.MethodPost, Path: "/{clinic}/notes", ID: "add-note", Tenant: membersRule},
+				func(ctx context.Context, _ struct{ Text string }) (string, error) {
+					return describeCaller(ctx, struct{}{})
+				})
+		}, directory.addTo)
+		postWhileRemoving := func(removed string) string {
+			body := slowBody{strings.NewReader(`{"Text":"late"}`), func() {
+				directory.change(func(c *clinics) { delete(c.members, "id-north "+removed) })
+				<-time.After(2 * time.Second)
+			}}
+			w := e.do(t, http.MethodPost, "/north/notes", body, "Authorization", "Bearer mo", "Content-Type", "application/json")
+			return outcomeOf(t, w)
+		}
+		require.Equal(t, "id-north member", postWhileRemoving("nina"))
+		require.Equal(t, "403 tenant_lost", postWhileRemoving("mo"))
 	})
 }
 

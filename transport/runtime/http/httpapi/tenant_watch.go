@@ -14,6 +14,16 @@ const membershipInterval = time.Second
 
 var errMembershipLost = status.New(status.PermissionDenied, "tenant_lost", "the caller has lost the membership or a role in the tenant")
 
+// Confirm repeats the check of Admit if the request has waited since then, as for a slow body. a may be nil.
+func (a *TenantAccess) Confirm(ctx context.Context, timeout time.Duration) error {
+	if a == nil || time.Since(a.admittedAt) < membershipInterval {
+		return nil
+	}
+	ctx, cancel := withDefaultTimeout(ctx, timeout)
+	defer cancel()
+	return a.checkAgain(ctx)
+}
+
 // Watch checks each second that the caller still has all that Admit has found, and calls onLost if not. It also calls onLost if the
 // directory cannot say, unless mustFinish returns true. mustFinish may be nil, and onLost may be called several times.
 //
@@ -46,7 +56,9 @@ func (a *TenantAccess) checkUntilLost(ctx context.Context, end func(error) bool)
 	defer ticker.Stop()
 	for {
 		overdue := time.AfterFunc(membershipInterval, func() { end(errTenantUnchecked) }) // even if the directory ignores its context
-		err := a.checkAgain(ctx)
+		limited, cancel := context.WithTimeout(ctx, membershipInterval)
+		err := a.checkAgain(limited)
+		cancel()
 		overdue.Stop()
 		if ctx.Err() != nil || (err != nil && end(err)) {
 			return
@@ -61,10 +73,8 @@ func (a *TenantAccess) checkUntilLost(ctx context.Context, end func(error) bool)
 
 // checkAgain repeats the lookups of Authenticate and Admit.
 func (a *TenantAccess) checkAgain(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, membershipInterval)
-	defer cancel()
 	if a.HasKey() {
-		if _, _, err := a.gate.authenticateKey(ctx, a.key); err != nil {
+		if _, err := a.gate.authenticateKey(ctx, a.key); err != nil {
 			return err
 		}
 	}

@@ -14,7 +14,7 @@ CREATE TABLE members (
   org      text NOT NULL DEFAULT NULLIF(current_setting('app.org'), '') REFERENCES orgs (org),
   person   text NOT NULL,
   roles    text NOT NULL,
-  is_owner boolean NOT NULL,
+  is_owner boolean NOT NULL, -- false from the moment that the deletion of an owner's account begins
   PRIMARY KEY (org, person)
 );
 CREATE INDEX members_by_person ON members (person);
