@@ -398,6 +398,53 @@ func TestWorkFromBeforeTheDeclaration(t *testing.T) {
 	})
 }
 
+// TestErasedEventFromBeforeTheDeclarationIsNotLost has a receipt whose key does not show that it is the erased tenant's.
+func TestErasedEventFromBeforeTheDeclarationIsNotLost(t *testing.T) {
+	onBothEngines(t, func(t *testing.T, mode modulestest.Mode) {
+		dir := modulestest.Dir(t.TempDir())
+		p := newProgram()
+		p.declaration = nil
+		p.start(t, mode, dir)
+		require.NoError(t, p.source.publish(t.Context(), sent.Fact(note{"1001", gone})))
+		p.Advance(t, time.Second)
+		p.Stop()
+
+		p.declaration = modules.FirstTenant(tenant, gone)
+		p.start(t, mode, dir)
+		p.source.erase(t, gone)
+		p.sink.erase(t, gone)
+		p.takeEffects()
+		p.Stop()
+
+		p.start(t, mode, dir)
+		require.NoError(t, p.source.publish(as(t, kept), sent.Fact(note{"1001", kept}))) // it is sent after the comparison
+		p.AwaitEvents(t)
+		require.Equal(t, map[string]int{"sent " + kept: 1}, p.takeEffects())
+		require.Empty(t, p.warnings())
+
+		const selectErased = `SELECT event FROM dropped`
+		require.Len(t, queryRows(t, p.source.db, selectErased), 1)
+		p.Advance(t, 30*24*time.Hour)
+		require.Empty(t, queryRows(t, p.source.db, selectErased))
+	})
+}
+
+func TestOwnErasedEventIsNotAheadOfABackup(t *testing.T) {
+	t.Parallel()
+	p := newProgram()
+	own := p.source.declare("source", []contract.AnyTopic{sent}, p.declaration, modules.Subscribe(contract.Subscriber{Name: "source.own"},
+		modules.On(sent, p.handle("own"))))
+	node := modulestest.Start(t, modulestest.InProcess, []modules.Module{own})
+	require.NoError(t, p.source.publish(as(t, gone), sent.Fact(note{"1001", gone})))
+	node.AwaitEvents(t)
+	require.Equal(t, []string{"source.own"}, queryRows(t, p.source.db, `SELECT subscriber FROM inbox`))
+	p.source.erase(t, gone)
+
+	count, err := eventlog.HandledAfter(tenant.All(t.Context()), p.source.db, "source.own", "")
+	require.NoError(t, err)
+	require.Zero(t, count)
+}
+
 func TestCloseEndsTheFeedsOfTheTenant(t *testing.T) {
 	t.Parallel()
 	p := newProgram().start(t, modulestest.Wire)

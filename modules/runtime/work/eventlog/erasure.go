@@ -11,23 +11,27 @@ import (
 	"holon/transport/runtime/tenancy"
 )
 
-// lastErasedEvent is an SQL expression for the highest id of an event that was erased on SQLite, or "". That event may have been the
-// log's last, and later ids must not fall below it. No subscriber has the name of its row in caught_up.
+// An erased event leaves its id in the table dropped until it would have expired, so that a receipt for it is no sign of a restore.
 const (
-	lastErasedName  = `'#erased'`
-	lastErasedEvent = `coalesce((SELECT event FROM {caught_up} WHERE subscriber = ` + lastErasedName + `), '')`
+	// erasedMark is the subscriber in that row. No subscriber has this name.
+	erasedMark = `'#erased'`
+	// lastErasedEvent is an SQL expression for an id that is at least that of each erased event, or "". Such an event may have been the
+	// log's last, and later ids must not fall below it.
+	lastErasedEvent = `coalesce((SELECT max(event) FROM {dropped}), '')`
 )
+
+var deleteExpiredMarks = logSQL.addForBothEngines(`DELETE FROM {dropped} WHERE event <= $1 AND subscriber = ` + erasedMark)
 
 const erasedEvents = `FROM {events} WHERE ` + owntables.SelectedRows
 
 var eventsErasure = &owntables.Erasure{
 	PrimaryKey: []string{"id"}, Columns: []string{"key", "cause", "id"}, IsOf: isEventOf,
 	Statements: []owntables.Statement{
-		{Engines: owntables.SQLite, SQL: `INSERT INTO {caught_up} (subscriber, event) SELECT ` + lastErasedName + `, id ` + erasedEvents + `
-			ON CONFLICT (subscriber) DO UPDATE SET event = max(event, excluded.event)`},
 		{Engines: owntables.SQLite, SQL: `DELETE FROM {holon_event_keys}
 			WHERE (plain_key, event) IN (SELECT ` + plainKeySQLite("key") + `, id ` + erasedEvents + `)`},
 		{Engines: owntables.Both, SQL: `DELETE FROM {dropped} WHERE event IN (SELECT id ` + erasedEvents + `)`},
+		{Engines: owntables.Both, SQL: `INSERT INTO {dropped} (event, subscriber) SELECT id, ` + erasedMark + ` ` + erasedEvents + `
+			ON CONFLICT DO NOTHING`},
 		owntables.DeleteFrom("events"),
 	},
 }

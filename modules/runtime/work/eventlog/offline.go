@@ -96,6 +96,8 @@ const (
 	// modules, although a subscriber may listen to its own module too.
 	countHandledAfter = `SELECT count(DISTINCT event) FROM {inbox} WHERE event > $1 AND subscriber = $2 AND replay NOT LIKE '` + timerReplayPrefix + `%'
 		AND event NOT IN (SELECT id FROM {events})`
+	// isNotErased continues countHandledAfter. It leaves out the module's own events that were erased.
+	isNotErased = ` AND event NOT IN (SELECT event FROM {dropped})`
 )
 
 // LastEventID returns the id of the newest event that was ever published in a module's SQLite file, even if that event is gone. It returns
@@ -112,10 +114,15 @@ func LastEventID(ctx context.Context, db sqlconn.DBTX) (event string, err error)
 	return max(event, erased), wrapError(err, "read the last erased event")
 }
 
-// lastErasedEventID returns the value of lastErasedEvent. The file of an early release lacks its table.
+// hasDroppedTable is false for the file of an early release.
+func hasDroppedTable(ctx context.Context, db sqlconn.DBTX) (exists bool, err error) {
+	err = db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'dropped')`).Scan(&exists)
+	return exists, err
+}
+
+// lastErasedEventID returns the value of lastErasedEvent.
 func lastErasedEventID(ctx context.Context, db sqlconn.DBTX) (event string, err error) {
-	var hasTable bool
-	err = db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'caught_up')`).Scan(&hasTable)
+	hasTable, err := hasDroppedTable(ctx, db)
 	if hasTable {
 		err = db.QueryRowContext(ctx, forFile(`SELECT `+lastErasedEvent)).Scan(&event)
 	}
@@ -128,7 +135,14 @@ func HandledAfter(ctx context.Context, db sqlconn.DBTX, subscriber, afterEventID
 	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return 0, err
 	}
-	err = db.QueryRowContext(ctx, forFile(countHandledAfter), afterEventID, subscriber).Scan(&count)
+	query := countHandledAfter
+	hasTable, err := hasDroppedTable(ctx, db)
+	if hasTable {
+		query += isNotErased
+	}
+	if err == nil {
+		err = db.QueryRowContext(ctx, forFile(query), afterEventID, subscriber).Scan(&count)
+	}
 	return count, wrapError(err, "count the events that %s has handled", subscriber)
 }
 

@@ -36,7 +36,9 @@ var (
 	// the ids below the last expired event. The events after such an id may have expired too, and would be mistaken for events that a
 	// restore has lost.
 	deleteResumed = logSQL.addForSQLite(`DELETE FROM {resumed} WHERE after < (SELECT last FROM {forgotten})`)
-	selectGaps    = logSQL.addForBothEngines(`SELECT after, coalesce((SELECT min(id) FROM {events} WHERE id > after), '` + aboveAllIDs + `') FROM {resumed}
+	selectGaps    = logSQL.addForBothEngines(`SELECT after, coalesce((SELECT min(id) FROM (
+			SELECT min(id) AS id FROM {events} WHERE id > after UNION ALL SELECT min(event) FROM {dropped} WHERE event > after) AS known
+		), '` + aboveAllIDs + `') FROM {resumed}
 		WHERE after >= coalesce((SELECT last FROM {forgotten}), '') ORDER BY after DESC LIMIT $1`)
 	deleteExpiredDrops = logSQL.addForSQLite(`DELETE FROM {dropped} WHERE event <= (SELECT last FROM {forgotten}) AND event NOT IN (SELECT id FROM {events})`)
 	// selectDelivered selects the events with ids above $1, up to $5, that were delivered to a subscriber. $2 is the subscriber's name between
@@ -198,9 +200,11 @@ var (
 		ORDER BY event LIMIT $4`)
 	selectUnknown = logSQL.addPerEngine(
 		`SELECT value FROM json_each($1)
-			WHERE value > coalesce((SELECT last FROM {forgotten}), '') AND NOT EXISTS (SELECT 1 FROM {events} WHERE id = value)`,
+			WHERE value > coalesce((SELECT last FROM {forgotten}), '') AND NOT EXISTS (SELECT 1 FROM {events} WHERE id = value)
+				AND NOT EXISTS (SELECT 1 FROM {dropped} WHERE event = value)`,
 		`SELECT value FROM json_array_elements_text($1::json) AS value
-			WHERE value > coalesce((SELECT last FROM {forgotten}), '') AND NOT EXISTS (SELECT 1 FROM {events} WHERE id = value)`)
+			WHERE value > coalesce((SELECT last FROM {forgotten}), '') AND NOT EXISTS (SELECT 1 FROM {events} WHERE id = value)
+				AND NOT EXISTS (SELECT 1 FROM {dropped} WHERE event = value)`)
 )
 
 // currentEpoch is an SQL expression whose value changes whenever committed data may have been lost or replaced. That is when
@@ -295,7 +299,7 @@ func (s *reconcileStore) Handled(ctx context.Context, subscriber, afterID string
 	return ids, wrapError(err, "list the events that %s has handled", subscriber)
 }
 
-// Unknown returns those of eventIDs that are missing from the event log. It omits ids that are old enough to have expired.
+// Unknown returns those of eventIDs that are missing from the event log. It omits ids that were erased, or may have expired.
 func (s *reconcileStore) Unknown(ctx context.Context, eventIDs []string) ([]string, error) {
 	unknown, err := queryRowsReadOnly(ctx, s.db, selectUnknown, scanValue[string], jsonArray(eventIDs))
 	return unknown, wrapError(err, "check which events the log has")

@@ -122,7 +122,11 @@ func (r *eventRetention) delete(ctx context.Context, ids []string) error {
 				return err
 			}
 		}
-		return q.exec(ctx, updateForgotten, ids[len(ids)-1])
+		last := ids[len(ids)-1]
+		if err := q.exec(ctx, deleteExpiredMarks, last); err != nil {
+			return err
+		}
+		return q.exec(ctx, updateForgotten, last)
 	})
 }
 
