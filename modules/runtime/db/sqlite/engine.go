@@ -89,6 +89,7 @@ func New(parts *engine.Parts) *Engine {
 		space:     freeSpaceWatcher{log: c.Log, diskFull: &parts.DiskFull},
 		followers: followerSet{tail: wal.NewTail()},
 	}
+	e.file.hasTenants = c.Tenant != ""
 	e.syncer = syncer{file: e.file, syncFile: (*os.File).Sync}
 	e.LimitCache(defaultCacheSize)
 	return e
@@ -184,7 +185,7 @@ func (e *Engine) openWritePool() (err error) {
 	if tenant := e.parts.Config.Tenant; tenant != "" {
 		e.policies = rowsecurity.NewEnforcer(tenant)
 	}
-	e.writePool, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(e.file.path), 1, e.driverWrappers()...)
+	e.writePool, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(e.file.path, e.file.hasTenants), 1, e.driverWrappers()...)
 	return err
 }
 
@@ -201,9 +202,6 @@ func (e *Engine) newWriter(ctx context.Context) (*writer, error) {
 	// create a file for the savepoints of every large batch.
 	pragmas := []string{
 		"foreign_keys = ON", "temp_store = MEMORY", e.writerCache.Pragma(), "wal_autocheckpoint = " + strconv.Itoa(checkpointPages),
-	}
-	if e.parts.Config.Tenant != "" { // an erasure cannot find the rows that were deleted or changed before it, so they must leave no bytes
-		pragmas = append(pragmas, "secure_delete = ON")
 	}
 	for _, pragma := range pragmas {
 		if _, err := conn.ExecContext(ctx, "PRAGMA "+pragma); err != nil {
@@ -405,7 +403,9 @@ func (e *Engine) Follow(ctx context.Context, resumeToken string) (*Follower, err
 }
 
 func (e *Engine) DataOf(module string) migrate.Data {
-	return unopened{e, newOfflineEngine(e.file.dir, module).file}
+	file := newOfflineEngine(e.file.dir, module).file
+	file.hasTenants = e.file.hasTenants
+	return unopened{e, file}
 }
 
 // EndedTransactionCounter returns the counter of committed and rolled-back transactions. A moduledb.Cache reads it to learn when a change is

@@ -38,6 +38,8 @@ type databaseFile struct {
 	log               *slog.Logger
 	progress          *store.Progress
 	diskFull          *engine.DiskFullReporter
+	// hasTenants makes writes overwrite what they delete. An erasure cannot find the rows that were deleted or changed before it.
+	hasTenants bool
 
 	// corruption holds the first error that reported the file as damaged, lost, replaced or not synced. While it is set, nothing is written.
 	corruption atomic.Pointer[error]

@@ -172,7 +172,8 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	if err := f.setUpTempDir(ctx); err != nil {
 		return c, err
 	}
-	if e.writePool, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(f.path), 1); err != nil {
+	// The module may have tenants. Overwriting costs nothing here, because each page is written anyway.
+	if e.writePool, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(f.path, true), 1); err != nil {
 		return c, err
 	}
 	for _, statement := range []string{"PRAGMA auto_vacuum = INCREMENTAL", "VACUUM", "PRAGMA wal_checkpoint(TRUNCATE)"} {

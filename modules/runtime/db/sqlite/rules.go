@@ -68,7 +68,7 @@ func (m *migrator) applyRules(ctx context.Context) error {
 		return err
 	}
 	m.file.progress.SetStep("applying the rules of a portable module", 0)
-	return sqlitefile.WithPool(sqlitefile.WriterDSN(m.file.path), func(plain *sql.DB) error {
+	return sqlitefile.WithPool(sqlitefile.WriterDSN(m.file.path, m.file.hasTenants), func(plain *sql.DB) error {
 		return sqlconn.WithTx(ctx, plain, func(tx *sql.Tx) error {
 			references, err := foreignkeys.NewMigrationGuard(ctx, tx, "", true)
 			if err != nil {

@@ -98,7 +98,7 @@ func (s unopened) Change(ctx context.Context, lockOut, newName string, fn func(s
 			return fmt.Errorf("rename %s: %w", s.file.path, err)
 		}
 	}
-	return withFile(sqlitefile.WriterDSN(path), path, newName, func(db *sql.DB) error {
+	return withFile(sqlitefile.WriterDSN(path, s.file.hasTenants), path, newName, func(db *sql.DB) error {
 		return sqlconn.WithTx(ctx, db, func(tx *sql.Tx) error {
 			if err := s.lockOutOtherReleases(ctx, tx, lockOut); err != nil {
 				return err
@@ -111,7 +111,7 @@ func (s unopened) Change(ctx context.Context, lockOut, newName string, fn func(s
 // renameTo moves the file to path. It first empties the journal, because that keeps the old name.
 func (s unopened) renameTo(ctx context.Context, path string) error {
 	var busy, ignored int
-	err := sqlitefile.WithPool(sqlitefile.WriterDSN(s.file.path), func(db *sql.DB) error {
+	err := sqlitefile.WithPool(sqlitefile.WriterDSN(s.file.path, false), func(db *sql.DB) error {
 		return db.QueryRowContext(ctx, `PRAGMA wal_checkpoint(TRUNCATE)`).Scan(&busy, &ignored, &ignored)
 	})
 	if err != nil {

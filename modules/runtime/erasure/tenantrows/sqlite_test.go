@@ -8,7 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/storagetest"
+	"holon/transport/runtime/tenancy"
 )
 
 // openPlain opens a module on SQLite that is not portable.
@@ -72,4 +74,22 @@ func TestFullTextIndexLosesTheTenantsWords(t *testing.T) {
 	require.EqualValues(t, 1, m.delete("a"))
 	require.Equal(t, []string{"2"}, m.values(`SELECT rowid FROM words ('zebra OR horse')`))
 	require.Empty(t, m.values(selectTraces))
+}
+
+func TestOnlyAModuleWithTenantsOverwritesWhatItDeletes(t *testing.T) {
+	t.Parallel()
+	for tenant, want := range map[tenancy.Name][]string{"": {"0", "0"}, "tenant": {"1", "1"}} {
+		p := onSQLite(t)
+		p.Tenant = tenant
+		p.SharedTables = []string{"modes"}
+		p.Migrations = fstest.MapFS{"00001_modes.sql": storagetest.Migration(`CREATE TABLE modes (mode integer);
+			INSERT INTO modes SELECT * FROM pragma_secure_delete;`)}
+		db, err := moduledb.New(p)
+		require.NoError(t, err)
+		require.NoError(t, db.Open(t.Context()))
+		m := module{TB: t, db: db, sql: moduledb.SQL(db), all: storagetest.Tenant.All(t.Context())}
+		m.exec(`INSERT INTO modes SELECT * FROM pragma_secure_delete`)
+		require.Equal(t, want, m.values(`SELECT mode FROM modes`))
+		require.NoError(t, db.Close(t.Context()))
+	}
 }

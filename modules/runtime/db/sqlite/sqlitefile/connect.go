@@ -82,8 +82,9 @@ func DSN(path string, settings url.Values) string {
 }
 
 // WriterDSN returns the data source name for the write connection, with the settings for running migrations. The connection does not
-// create a missing file, so that a lost database is never replaced by an empty one.
-func WriterDSN(path string) string {
+// create a missing file, so that a lost database is never replaced by an empty one. With overwritesDeleted, deleted content is replaced
+// by zeros, which costs a write for each freed page.
+func WriterDSN(path string, overwritesDeleted bool) string {
 	v := url.Values{
 		"mode":          {"rw"},
 		"_txlock":       {"immediate"},
@@ -91,10 +92,12 @@ func WriterDSN(path string) string {
 		"_synchronous":  {"FULL"}, // the writer switches to NORMAL only for commits that it syncs in another way
 		"_foreign_keys": {"0"},
 		"_pragma": {
-			"secure_delete(1)",  // overwrites deleted content, so that erased data does not stay in free space
 			"cache_size(-4096)", // 4 MiB, and as much again for each sort
 			"journal_size_limit(" + strconv.Itoa(MaxJournalSize) + ")", // truncates a journal that has grown during a long read
 		},
+	}
+	if overwritesDeleted {
+		v.Add("_pragma", "secure_delete(1)")
 	}
 	if FileSize(path) <= 1 { // only for a new file: on an existing one this would write, without changing the mode
 		v.Set("_auto_vacuum", "INCREMENTAL")
