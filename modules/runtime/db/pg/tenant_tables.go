@@ -20,8 +20,9 @@ import (
 // declaredTable is what the policies of a table say about its rows.
 type declaredTable struct {
 	name, tenantColumn string
-	// writeColumns are the columns that policies for writes compare with the tenant, and readColumns those of policies for SELECT.
-	writeColumns, readColumns []string
+	// writes has the policies for writes, and reads those for SELECT. bounds has the restrictive ones for all commands, which each row of a
+	// tenant must pass.
+	writes, reads, bounds policyColumns
 	// isShared is true if the module declares the table as shared, or if it is holon's.
 	hasPolicy, isShared bool
 	// isOpen is true if a permissive policy is USING (true) for everybody, and isOpenForWrites if that is not only for SELECT.
@@ -29,47 +30,86 @@ type declaredTable struct {
 	isOpen, isOpenForWrites, isRestricted bool
 }
 
+// policyColumns are the columns that some policies compare with the tenant.
+type policyColumns struct {
+	names []string
+	// mayLackOne is true if a policy may have another such column, as in owner = my_tenant().
+	hasPolicy, mayLackOne bool
+}
+
+func (c *policyColumns) add(p policy, tenant tenancy.Name) {
+	for _, expression := range []string{p.expression, p.check} {
+		condition, _ := sqltree.Parse(expression)
+		names := tenanttables.ColumnsIn(condition, tenant)
+		if names == nil && (!p.isPermissive || expression == "" || expression == "false") { // it admits no row
+			continue
+		}
+		c.names = append(c.names, names...)
+		c.hasPolicy = true
+		c.mayLackOne = c.mayLackOne || tenanttables.MayHideColumn(condition, tenant)
+	}
+}
+
 type tablesByID map[int64]*declaredTable
 
 // policy is a row of pg_policy. Its expression is empty if it has no USING, and check if it has no WITH CHECK.
 type policy struct {
-	expression, check                       string
-	isPermissive, isForPublic, isForReading bool
+	expression, check                                 string
+	isPermissive, isForPublic, isForReading, isForAll bool
 }
 
 func (t *declaredTable) add(p policy, tenant tenancy.Name) {
-	columns := columnsIn(p.expression, tenant)
-	column := cmp.Or(columns...)
+	condition, _ := sqltree.Parse(p.expression)
+	column := cmp.Or(tenanttables.ColumnsIn(condition, tenant)...)
 	opens := p.isPermissive && p.isForPublic && p.expression == "true"
 	t.tenantColumn = cmp.Or(t.tenantColumn, column)
 	t.isOpen = t.isOpen || opens
 	t.isOpenForWrites = t.isOpenForWrites || opens && !p.isForReading
 	t.isRestricted = t.isRestricted || !p.isPermissive && column != ""
 	if p.isForReading {
-		t.readColumns = append(t.readColumns, columns...)
+		t.reads.add(p, tenant)
 	} else {
-		t.writeColumns = slices.Concat(t.writeColumns, columns, columnsIn(p.check, tenant))
+		t.writes.add(p, tenant)
 	}
-}
-
-func columnsIn(expression string, tenant tenancy.Name) []string {
-	condition, _ := sqltree.Parse(expression)
-	return tenanttables.ColumnsIn(condition, tenant)
+	if p.isForAll && !p.isPermissive {
+		t.bounds.add(p, tenant)
+	}
 }
 
 // ownerColumns leaves out a column that only lets a tenant see the rows which another one writes.
-func (t *declaredTable) ownerColumns() []string {
-	columns := t.writeColumns
-	if len(columns) == 0 {
-		columns = t.readColumns
+func (t *declaredTable) ownerColumns() policyColumns {
+	switch {
+	case t.bounds.hasPolicy && !t.bounds.mayLackOne:
+		return t.bounds
+	case t.writes.hasPolicy:
+		return t.writes
 	}
-	return slices.Compact(slices.Sorted(slices.Values(columns)))
+	return t.reads
+}
+
+// declaration says whose rows t has, or why that is unclear.
+func (t *declaredTable) declaration(id int64, tenant tenancy.Name) tenanttables.Table {
+	d := tenanttables.Table{ID: id, Name: t.name}
+	owner := t.ownerColumns()
+	switch {
+	case t.isShared && t.writes.names != nil:
+		d.OwnerGap = tenanttables.SharedAndOwnedGap(t.name)
+	case t.isShared:
+		d.IsShared = true
+	case owner.mayLackOne, owner.names == nil && t.reads.names != nil:
+		d.OwnerGap = tenanttables.UnclearPolicyGap(tenant, t.name)
+	default:
+		d.OwnerColumns = slices.Compact(slices.Sorted(slices.Values(owner.names)))
+		d.IsShared = t.isOpen
+	}
+	return d
 }
 
 // selectPolicies yields each table of the schemas $1 with each of its policies. A partition follows its table, and the table of an extension
 // is not the team's.
 const selectPolicies = `SELECT c.oid::bigint, nspname::text, relname::text, polname IS NOT NULL, coalesce(pg_get_expr(polqual, c.oid), ''),
-		coalesce(pg_get_expr(polwithcheck, c.oid), ''), polpermissive IS TRUE, (0 = ANY (polroles)) IS TRUE, (polcmd = 'r') IS TRUE
+		coalesce(pg_get_expr(polwithcheck, c.oid), ''), polpermissive IS TRUE, (0 = ANY (polroles)) IS TRUE, (polcmd = 'r') IS TRUE,
+		(polcmd = '*') IS TRUE
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace LEFT JOIN pg_policy ON polrelid = c.oid
 	WHERE nspname = ANY ($1::text[]) AND relkind IN ('r', 'p') AND (relrowsecurity OR NOT relispartition)
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
@@ -82,7 +122,9 @@ func (p tenantProtection) readTables(ctx context.Context, db sqlrows.Querier) (a
 	var schema, name string
 	var hasPolicy bool
 	var row policy
-	into := []any{&id, &schema, &name, &hasPolicy, &row.expression, &row.check, &row.isPermissive, &row.isForPublic, &row.isForReading}
+	into := []any{
+		&id, &schema, &name, &hasPolicy, &row.expression, &row.check, &row.isPermissive, &row.isForPublic, &row.isForReading, &row.isForAll,
+	}
 	err = sqlrows.ForEach(ctx, db, selectPolicies, []any{p.schemas}, into, func() {
 		if byID[id] == nil {
 			byID[id] = &declaredTable{name: name, hasPolicy: hasPolicy, isShared: p.isShared(schema, name)}
@@ -105,7 +147,7 @@ func (e *Engine) TenantTables(ctx context.Context) (tenanttables.Declarations, e
 		return d, err
 	}
 	for id, t := range byID {
-		d.Tables = append(d.Tables, tenanttables.Table{ID: id, Name: t.name, OwnerColumns: t.ownerColumns(), IsShared: t.isShared || t.isOpen})
+		d.Tables = append(d.Tables, t.declaration(id, p.migrations.Tenant))
 	}
 	var id int64
 	var schema, name string

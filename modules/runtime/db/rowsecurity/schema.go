@@ -76,7 +76,11 @@ func (s *Schema) Gaps() []string { return s.gaps }
 func (s *Schema) Tables() (tables []tenanttables.Table) {
 	for name, policy := range s.saved {
 		t := tenanttables.Table{Name: name, IsShared: policy == nil || policy.IsTrue}
-		if !t.IsShared {
+		switch {
+		case t.IsShared:
+		case s.declared.IsShared(name):
+			t.OwnerGap = tenanttables.SharedAndOwnedGap(name)
+		default:
 			t.OwnerColumns = []string{policy.Column}
 			t.Cast = policy.Setting.Type
 		}

@@ -2,6 +2,7 @@ package tenanttables
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"holon/modules/runtime/db/sqltree"
@@ -101,6 +102,35 @@ func ColumnsIn(ns sqltree.Nodes, name tenancy.Name) (columns []string) {
 		columns = append(columns, ColumnsIn(part, name)...)
 	}
 	return columns
+}
+
+// MayHideColumn reports whether a policy's expression may admit a row because of a tenant column that [ColumnsIn] does not find.
+func MayHideColumn(ns sqltree.Nodes, name tenancy.Name) bool {
+	ns = withoutParentheses(ns)
+	parts := ns.Split("AND", "OR")
+	if len(parts) < 2 || ns.IsQuery() {
+		return ColumnsIn(ns, name) == nil && mayReadTenant(ns)
+	}
+	mayHide := func(part sqltree.Nodes) bool { return MayHideColumn(part, name) }
+	isClear := func(part sqltree.Nodes) bool { return ColumnsIn(part, name) != nil && !mayHide(part) }
+	if !ns.Has("OR") && slices.ContainsFunc(parts, isClear) { // the other parts only narrow it
+		return false
+	}
+	return slices.ContainsFunc(parts, mayHide)
+}
+
+// neutralWords can precede a parenthesis, and know no tenant.
+var neutralWords = []string{"AND", "OR", "NOT", "ANY", "ALL", "COALESCE", "now"}
+
+// mayReadTenant reports whether an expression has a query or calls a function.
+func mayReadTenant(ns sqltree.Nodes) bool {
+	for i, n := range ns {
+		isCall := n.IsName() && ns.At(i+1).Is("(") && !n.Is(neutralWords...)
+		if isCall || mayReadTenant(n.Inner) {
+			return true
+		}
+	}
+	return ns.IsQuery()
 }
 
 func withoutParentheses(ns sqltree.Nodes) sqltree.Nodes {

@@ -28,6 +28,8 @@ type Table struct {
 	Cast string
 	// IsShared is true if the table needs no such column.
 	IsShared bool
+	// OwnerGap is set instead of OwnerColumns and IsShared if the declarations leave in doubt whose rows the table has.
+	OwnerGap string
 }
 
 // UndeclaredGap returns the gap of a table that neither has a tenant's column nor is shared.
@@ -41,4 +43,17 @@ func UndeclaredGap(name tenancy.Name, table string) string {
 func OverlapGap(table string) string {
 	return fmt.Sprintf("the table %s has permissive policies that differ, and a row needs to pass only one: keep that of the tenant's column, "+
 		"and drop the others, such as USING (true)", table)
+}
+
+// SharedAndOwnedGap returns the gap of a table that is declared as shared, and whose policy names a tenant's column.
+func SharedAndOwnedGap(table string) string {
+	return fmt.Sprintf("modules.SharedTables names the table %s, but a policy gives its rows to tenants: remove one of the two", table)
+}
+
+// UnclearPolicyGap returns the gap of a table whose policies may have a tenant column that holon cannot find.
+func UnclearPolicyGap(name tenancy.Name, table string) string {
+	return fmt.Sprintf("the policies of the table %[1]s do not show which column names a row's owner: compare that column with "+
+		"current_setting('%[2]s') itself in each policy for writes, and move other conditions into a policy FOR SELECT, or add "+
+		"CREATE POLICY own_tenant ON %[1]s AS RESTRICTIVE USING (COLUMN = current_setting('%[2]s')), or declare modules.SharedTables(%[1]q)",
+		table, SettingOf(name))
 }

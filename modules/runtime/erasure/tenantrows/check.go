@@ -78,6 +78,8 @@ func (s *schema) ownerGaps() (gaps []string) {
 	for _, t := range s.tables {
 		switch {
 		case !t.isUnclear():
+		case t.OwnerGap != "":
+			gaps = append(gaps, t.OwnerGap)
 		case len(t.OwnerColumns) == 0:
 			gaps = append(gaps, tenanttables.UndeclaredGap(s.db.Tenant(), t.Name)+", or run the later release that has added the table")
 		default:
@@ -131,7 +133,7 @@ func (s *schema) sharedRowGaps(ctx context.Context) (gaps []string, err error) {
 			query := fmt.Sprintf(`SELECT EXISTS (SELECT 1 FROM %s AS child JOIN %s AS parent ON %s WHERE %s IS NULL AND %s IS NOT NULL)`,
 				k.child.source, parent.source, k.joinCondition(), childTenant.of("child"), parentTenant.of("parent"))
 			var exists bool
-			if err := s.sql.QueryRowContext(ctx, query).Scan(&exists); err != nil {
+			if err := s.searchValue(ctx, &exists, query); err != nil {
 				return nil, err
 			}
 			if exists {

@@ -60,3 +60,10 @@ func TestTablesOfALaterRelease(t *testing.T) {
 		require.Equal(t, "b:1", m.owners("tags"))
 	})
 }
+
+func TestCheckRefusesASharedTableThatTenantsOwn(t *testing.T) {
+	onBothEngines(t, func(t *testing.T, p moduledb.Params) {
+		m := open(t, p, `CREATE TABLE notes (`+tenantColumn+`);`+protect("notes"), "notes")
+		m.requireRefusal("modules.SharedTables names the table notes")
+	})
+}

@@ -11,7 +11,6 @@ import (
 
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqldriver"
-	"holon/modules/runtime/db/sqlrows"
 	"holon/modules/runtime/db/write"
 	"holon/transport/status"
 )
@@ -122,7 +121,7 @@ func (d *deletion) deleteGroup(ctx context.Context, g *group) (found []*selectio
 // deleteUnlinked deletes rows that do not refer to each other.
 func (d *deletion) deleteUnlinked(ctx context.Context, s *selection) error {
 	var count int
-	if err := d.sql.QueryRowContext(ctx, "SELECT count(*)"+s.fromWhere(), s.argument).Scan(&count); err != nil {
+	if err := d.searchValue(ctx, &count, "SELECT count(*)"+s.fromWhere(), s.argument); err != nil {
 		return err
 	}
 	limit := max(minKeysPerSearch, count/maxSearches+1)
@@ -158,7 +157,7 @@ func (d *deletion) deleteLinked(ctx context.Context, selections []*selection) er
 func (d *deletion) readRows(ctx context.Context, s *selection, limit string) (rows []row, err error) {
 	key := make([]string, len(s.key))
 	query := "SELECT " + listOf("t", s.key, d.keyText) + s.fromWhere() + limit
-	err = sqlrows.ForEach(ctx, d.sql, query, []any{s.argument}, pointersTo(key), func() { rows = append(rows, row{s, slices.Clone(key)}) })
+	err = d.searchRows(ctx, query, []any{s.argument}, pointersTo(key), func() { rows = append(rows, row{s, slices.Clone(key)}) })
 	return rows, err
 }
 
@@ -185,7 +184,7 @@ func (d *deletion) readChildren(ctx context.Context, selections []*selection, ro
 				listOf("child", child.key, d.keyText), listOf("parent", parent.key, d.keyText),
 				child.source, parent.source, k.joinCondition(), child.filter("child"))
 			keys := make([]string, len(child.key)+len(parent.key))
-			err := sqlrows.ForEach(ctx, d.sql, query, []any{child.argument}, pointersTo(keys), func() {
+			err := d.searchRows(ctx, query, []any{child.argument}, pointersTo(keys), func() {
 				childNumber, hasChild := numbers[identify(child.table, keys[:len(child.key)])]
 				parentNumber, hasParent := numbers[identify(parent.table, keys[len(child.key):])]
 				if hasChild && hasParent {

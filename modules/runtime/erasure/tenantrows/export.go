@@ -117,7 +117,12 @@ func (p *page) addTable(ctx context.Context, t *table) error {
 	}
 	p.queryRows = minQueryRows
 	for p.at.Queries < maxFreeQueries {
-		if hasMore, err := p.addRows(ctx, p.sql, s, s.filter("t")); err != nil || !hasMore {
+		var hasMore bool
+		err := p.search(ctx, func(db sqlrows.Querier) (err error) {
+			hasMore, err = p.addRows(ctx, db, s, s.filter("t"))
+			return err
+		})
+		if err != nil || !hasMore {
 			return err
 		}
 	}

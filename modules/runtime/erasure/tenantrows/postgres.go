@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"holon/modules/runtime/db/sqlrows"
 )
 
 type postgresEngine struct {
@@ -21,6 +23,28 @@ type postgresEngine struct {
 
 func castParameter(number int, typ string) string {
 	return fmt.Sprintf("CAST($%d::text AS %s)", number, typ)
+}
+
+// liftTimeout lasts until the transaction ends. A statement that is too slow for the usual limit would be so at each attempt.
+const liftTimeout = "SET LOCAL statement_timeout = 0"
+
+func (e postgresEngine) search(ctx context.Context, queries func(sqlrows.Querier) error) error {
+	return e.searchWith(ctx, queries)
+}
+
+// searchWith runs SET LOCAL statements before the queries.
+func (e postgresEngine) searchWith(ctx context.Context, queries func(sqlrows.Querier) error, settings ...string) error {
+	tx, err := e.sql.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted, ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // it has changed nothing
+	for _, setting := range append(settings, liftTimeout) {
+		if _, err := tx.ExecContext(ctx, setting); err != nil {
+			return err
+		}
+	}
+	return queries(tx)
 }
 
 func (e postgresEngine) selectTenant(ctx context.Context, t *table, id string) (_ selection, isValid bool, err error) {
@@ -56,29 +80,21 @@ const selectBlocks = `SELECT coalesce(max(pg_relation_size(relid)), pg_relation_
 
 func (e postgresEngine) followKey(ctx context.Context, s selection, from [][]byte, read readFunc) error {
 	if slices.Equal(s.key, positionKey) {
-		return e.followBlocks(ctx, s, from, read)
+		return e.search(ctx, func(db sqlrows.Querier) error { return followBlocks(ctx, db, s, from, read) })
 	}
-	tx, err := e.sql.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted, ReadOnly: true})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback() }() // it has changed nothing
-	if _, err := tx.ExecContext(ctx, "SET LOCAL enable_sort = off"); err != nil {
-		return err
-	}
-	return read(tx, s.filter("t"))
+	return e.searchWith(ctx, func(db sqlrows.Querier) error { return read(db, s.filter("t")) }, "SET LOCAL enable_sort = off")
 }
 
-func (e postgresEngine) followBlocks(ctx context.Context, s selection, from [][]byte, read readFunc) error {
+func followBlocks(ctx context.Context, db sqlrows.Querier, s selection, from [][]byte, read readFunc) error {
 	var first, end int64
 	if from != nil {
 		if _, err := fmt.Sscanf(string(from[0]), "(%d,", &first); err != nil {
 			return errCursor
 		}
 	}
-	err := e.sql.QueryRowContext(ctx, selectBlocks, s.ID).Scan(&end)
+	err := db.QueryRowContext(ctx, selectBlocks, s.ID).Scan(&end)
 	for block := first; block < end && err == nil; block += blocksPerRange {
-		err = read(e.sql, fmt.Sprintf("t.ctid >= '(%d,0)' AND t.ctid < '(%d,0)' AND %s",
+		err = read(db, fmt.Sprintf("t.ctid >= '(%d,0)' AND t.ctid < '(%d,0)' AND %s",
 			block, block+blocksPerRange, withoutIndex(s.filter("t"))))
 	}
 	return err
@@ -104,6 +120,9 @@ func (postgresEngine) parseValue(c column, text string) (any, error) {
 // and setting. So the triggers work as for the tenant: under the node's role, one that relies on a policy would reach every tenant's rows.
 func (e postgresEngine) deleteRows(ctx context.Context, id string, b batch) (deleted int64, err error) {
 	if _, err := e.sql.ExecContext(ctx, "SET CONSTRAINTS ALL IMMEDIATE"); err != nil { // the commit does not run as the tenant
+		return 0, err
+	}
+	if _, err := e.sql.ExecContext(ctx, liftTimeout); err != nil { // a foreign key without an index searches its table for each row
 		return 0, err
 	}
 	arguments := []any{id, e.setting, e.role}
@@ -163,7 +182,7 @@ func (e postgresEngine) removeCopies(ctx context.Context, owned []*table) error 
 	}
 	for _, view := range views {
 		err := transact(ctx, e.sql, func(ctx context.Context) error {
-			if _, err := e.sql.ExecContext(ctx, "SET LOCAL statement_timeout = 0"); err != nil {
+			if _, err := e.sql.ExecContext(ctx, liftTimeout); err != nil {
 				return err
 			}
 			_, err := e.sql.ExecContext(ctx, "REFRESH MATERIALIZED VIEW "+view)

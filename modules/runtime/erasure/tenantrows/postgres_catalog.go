@@ -1,7 +1,9 @@
 package tenantrows
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -69,7 +71,7 @@ func (e postgresEngine) readRoots(ctx context.Context, declared []tenanttables.T
 		declarations[d.ID] = d
 	}
 	tables := make(map[int64]*table)
-	partitionOwners := make(map[int64][]string)
+	partitions := make(map[int64][]tenanttables.Table)
 	var id, rootID int64
 	var schema, name string
 	var isPartitioned bool
@@ -77,7 +79,7 @@ func (e postgresEngine) readRoots(ctx context.Context, declared []tenanttables.T
 	err := sqlrows.ForEach(ctx, e.sql, selectTables, []any{slices.Collect(maps.Keys(declarations))}, into, func() {
 		d, isDeclared := declarations[id]
 		if id != rootID {
-			partitionOwners[rootID] = append(partitionOwners[rootID], d.OwnerColumns...)
+			partitions[rootID] = append(partitions[rootID], d)
 			return
 		}
 		t := &table{Table: d, schema: schema, source: sqlconn.QuoteName(schema) + "." + sqlconn.QuoteName(name), isOutside: !isDeclared}
@@ -89,10 +91,24 @@ func (e postgresEngine) readRoots(ctx context.Context, declared []tenanttables.T
 	})
 	for id, t := range tables {
 		if !t.isOutside {
-			t.OwnerColumns = slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.OwnerColumns, partitionOwners[id]))))
+			t.addPartitions(partitions[id])
 		}
 	}
 	return tables, err
+}
+
+func (t *table) addPartitions(partitions []tenanttables.Table) {
+	isShared := t.IsShared && len(t.OwnerColumns) == 0
+	for _, p := range partitions {
+		t.OwnerColumns = slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.OwnerColumns, p.OwnerColumns))))
+		t.OwnerGap = cmp.Or(t.OwnerGap, p.OwnerGap)
+	}
+	if isShared && len(t.OwnerColumns) > 0 {
+		t.OwnerGap = fmt.Sprintf("the table %s is shared, but tenants own a partition: give both the same policy", t.Name)
+	}
+	if t.OwnerGap != "" {
+		t.OwnerColumns, t.IsShared = nil, false
+	}
 }
 
 func (e postgresEngine) readColumns(ctx context.Context, tables map[int64]*table, ids []int64) error {

@@ -113,3 +113,66 @@ func TestAdoptedSchemaAndForeignTables(t *testing.T) {
 	require.EqualValues(t, 1, m.delete("a"))
 	require.Equal(t, "b:1", m.owners("legacy.customers"))
 }
+
+const (
+	myTenant     = `CREATE FUNCTION my_tenant() RETURNS text LANGUAGE sql STABLE AS $$ SELECT current_setting('app.tenant') $$;`
+	isSharedWith = `shared_with = current_setting('app.tenant')`
+)
+
+func TestColumnThatMayOnlyShareARowIsNoOwner(t *testing.T) {
+	t.Parallel()
+	schema := myTenant
+	var phrases []string
+	for table, policies := range map[string][]string{
+		"two_policies": {`USING (tenant = my_tenant())`, `FOR SELECT USING (` + isSharedWith + `)`},
+		"two_writers":  {`USING (tenant = my_tenant())`, `FOR UPDATE USING (` + isSharedWith + `)`},
+		"one_policy":   {`USING (tenant = my_tenant() OR ` + isSharedWith + `)`},
+		"read_only":    {`FOR SELECT USING (NOT is_hidden AND (tenant IN (SELECT my_tenant()) OR ` + isSharedWith + `))`},
+		"any_insert":   {`FOR INSERT WITH CHECK (true)`, `FOR SELECT USING (` + isSharedWith + `)`},
+		"public_reads": {`USING (tenant = my_tenant())`, `FOR SELECT USING (true)`},
+	} {
+		schema += `CREATE TABLE ` + table + ` (tenant text, shared_with text, is_hidden boolean);` + policy(table, policies[0])
+		for _, clauses := range policies[1:] {
+			schema += `CREATE POLICY other ON ` + table + ` ` + clauses + `;`
+		}
+		phrases = append(phrases, "CREATE POLICY own_tenant ON "+table+" AS RESTRICTIVE")
+	}
+	open(t, onPostgres(t), schema).requireRefusal(phrases...)
+}
+
+func TestRestrictivePolicyOrSharingMakesTheOwnerClear(t *testing.T) {
+	t.Parallel()
+	m := open(t, onPostgres(t), myTenant+`CREATE TABLE notes (tenant text, shared_with text); CREATE TABLE news (LIKE notes);
+		CREATE TABLE posts (tenant text, state varchar(9), published timestamptz);`+
+		policy("notes", `USING (tenant = my_tenant() OR `+isSharedWith+`)`)+
+		`CREATE POLICY own_tenant ON notes AS RESTRICTIVE USING (`+isOwn+`);`+
+		policy("posts", `USING (`+isOwn+` AND tenant = my_tenant() OR state IN ('open', 'done') AND published < now())`)+
+		policy("news", `FOR SELECT USING (`+isSharedWith+`)`), "news")
+	m.exec(`INSERT INTO notes VALUES ('a', 'b'), ('b', 'a'); INSERT INTO news SELECT * FROM notes; INSERT INTO posts VALUES ('a'), ('b')`)
+
+	require.EqualValues(t, 2, m.delete("b"))
+	require.Equal(t, "a:1", m.owners("notes"))
+	require.Equal(t, "a:1", m.owners("posts"))
+	require.Equal(t, "a:1 b:1", m.owners("news"))
+}
+
+// TestSearchesHaveNoTimeout has a type whose comparison fails under any statement timeout, as a search of a large table would.
+func TestSearchesHaveNoTimeout(t *testing.T) {
+	t.Parallel()
+	const isOwnAsText = `USING (tenant::text = current_setting('app.tenant'))`
+	m := open(t, onPostgres(t), `CREATE TYPE slow AS ENUM ('a', 'b');
+		CREATE FUNCTION is_equal(x slow, y slow) RETURNS boolean LANGUAGE plpgsql AS $$ BEGIN
+			IF current_setting('statement_timeout') <> '0' THEN RAISE 'the search has a timeout'; END IF;
+			RETURN x::text = y::text;
+		END $$;
+		CREATE OPERATOR = (LEFTARG = slow, RIGHTARG = slow, FUNCTION = is_equal);
+		CREATE TABLE lines (tenant slow, n int); CREATE TABLE notes (tenant slow, n int PRIMARY KEY);
+		CREATE TABLE folders (tenant slow, id slow PRIMARY KEY, parent slow REFERENCES folders, UNIQUE (tenant, id),
+			FOREIGN KEY (tenant, parent) REFERENCES folders (tenant, id));`+
+		policy("lines", isOwnAsText)+policy("notes", isOwnAsText)+policy("folders", isOwnAsText))
+	m.exec(`INSERT INTO lines SELECT 'a', generate_series(1, 9); INSERT INTO notes SELECT * FROM lines;
+		INSERT INTO folders VALUES ('a', 'a', 'a'), (NULL, 'b', NULL)`)
+
+	require.Len(t, m.export("a", 1), 19)
+	require.EqualValues(t, 19, m.delete("a"))
+}

@@ -23,6 +23,8 @@ type engine interface {
 	// gaps describes the obstacles that only this engine has.
 	gaps(ctx context.Context, owned []*table) ([]string, error)
 
+	// search runs queries that may read a whole table, without a time limit.
+	search(ctx context.Context, queries func(sqlrows.Querier) error) error
 	// selectTenant returns false if id is no value of the type of the table's tenant column.
 	selectTenant(ctx context.Context, t *table, id string) (s selection, isValid bool, err error)
 	// keyText returns SQL for the text of a key's column. keyParameter turns that text into a parameter with the given number.
@@ -133,6 +135,16 @@ func readSchema(ctx context.Context, db *moduledb.DB) (*schema, error) {
 	slices.SortFunc(s.tables, func(a, b *table) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.schema, b.schema)) })
 	s.owned = slices.DeleteFunc(slices.Clone(s.tables), func(t *table) bool { return !t.isOwned() })
 	return s, nil
+}
+
+// searchValue runs a query for one value, without a time limit.
+func (s *schema) searchValue(ctx context.Context, into any, query string, arguments ...any) error {
+	return s.search(ctx, func(db sqlrows.Querier) error { return db.QueryRowContext(ctx, query, arguments...).Scan(into) })
+}
+
+// searchRows is [sqlrows.ForEach] without a time limit.
+func (s *schema) searchRows(ctx context.Context, query string, arguments, into []any, fn func()) error {
+	return s.search(ctx, func(db sqlrows.Querier) error { return sqlrows.ForEach(ctx, db, query, arguments, into, fn) })
 }
 
 // listOf joins the SQL for each column with commas.

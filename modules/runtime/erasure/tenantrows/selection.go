@@ -28,8 +28,7 @@ func (s *schema) find(ctx context.Context, t *table, id string) (_ selection, ha
 	}
 	tenant, _ := t.tenantColumn()
 	var stored string
-	err = s.sql.QueryRowContext(ctx, "SELECT CAST("+tenant.of("t")+" AS text)"+selected.fromWhere()+" LIMIT 1", selected.argument).
-		Scan(&stored)
+	err = s.searchValue(ctx, &stored, "SELECT CAST("+tenant.of("t")+" AS text)"+selected.fromWhere()+" LIMIT 1", selected.argument)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return selected, false, nil

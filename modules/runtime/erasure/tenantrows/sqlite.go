@@ -16,6 +16,7 @@ import (
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/portable"
 	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlrows"
 	"holon/transport/contract"
 	"holon/transport/runtime/tenancy/closedtenants"
 )
@@ -23,6 +24,10 @@ import (
 type sqliteEngine struct {
 	db  *moduledb.DB
 	sql *sql.DB
+}
+
+func (e sqliteEngine) search(_ context.Context, queries func(sqlrows.Querier) error) error {
+	return queries(e.sql)
 }
 
 func (sqliteEngine) selectTenant(_ context.Context, t *table, id string) (_ selection, isValid bool, _ error) {
