@@ -22,6 +22,7 @@ import (
 	"holon/modules/modulestest"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/erasure/tenantwork"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/storage/schedule"
@@ -65,13 +66,14 @@ type module struct {
 	work   *tenantwork.Work
 	db     *sql.DB
 	outbox *events.Outbox
+	events *eventlog.Log
 	// closed is closed again at each start, as a recorded erasure does.
 	closed []string
 }
 
 func (m *module) declare(name string, topics []contract.AnyTopic, parts ...any) modules.Module {
-	remember := fx.Invoke(func(w *tenantwork.Work, db *sql.DB, o *events.Outbox) {
-		m.work, m.db, m.outbox = w, db, o
+	remember := fx.Invoke(func(w *tenantwork.Work, db *sql.DB, o *events.Outbox, log *eventlog.Log) {
+		m.work, m.db, m.outbox, m.events = w, db, o, log
 		for _, id := range m.closed {
 			w.Close(id)
 		}

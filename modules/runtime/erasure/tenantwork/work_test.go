@@ -95,7 +95,7 @@ func TestDeleteFromAFile(t *testing.T) {
 
 	p.source.erase(t, gone)
 	p.sink.erase(t, gone)
-	require.Equal(t, 1, count("dropped"))
+	require.Equal(t, 1, count("dropped WHERE subscriber <> '#erased'"))
 	require.Equal(t, count("events"), count("holon_event_keys"))
 	require.Zero(t, count("events WHERE id = '"+last+"'"))
 	stillLast, err := eventlog.LastEventID(t.Context(), p.source.db)
@@ -424,7 +424,8 @@ func TestErasedEventFromBeforeTheDeclarationIsNotLost(t *testing.T) {
 
 		const selectErased = `SELECT event FROM dropped`
 		require.Len(t, queryRows(t, p.source.db, selectErased), 1)
-		p.Advance(t, 30*24*time.Hour)
+		_, err := p.source.events.Ports().Log.Forget(t.Context(), time.Now().Add(time.Hour), 100)
+		require.NoError(t, err)
 		require.Empty(t, queryRows(t, p.source.db, selectErased))
 	})
 }
