@@ -73,6 +73,54 @@ func TestRefusalChangesNothing(t *testing.T) {
 	require.NoError(t, p.add(erased, "still open"))
 }
 
+func TestRequestThatNoModuleRecordsLeavesTheTenantOpen(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	p := start(t, onPostgres)
+	for _, module := range []running{p.visit, p.bill} {
+		p.execForAll(module, `ALTER TABLE holon_erasures ADD CONSTRAINT no_writes CHECK (false)`)
+	}
+	_, err := p.visit.eraser.Erase(p.as(erased))
+	require.ErrorContains(t, err, "no_writes")
+	p.fill()
+	p.requireNotes("kept", "secret")
+}
+
+// Release 0.6 refuses a database if holon_needs has a part that it does not know.
+func TestFirstErasureLocksOutEarlierReleases(t *testing.T) {
+	eachPlacement(t, func(t *testing.T, mode modulestest.Mode) {
+		p := start(t, mode)
+		p.fill()
+		require.Empty(t, p.erasureLocks(p.bill))
+		p.erase()
+		p.requireErased()
+		p.Restart(t, "bill")
+		require.Equal(t, []string{"erased tenants"}, p.erasureLocks(p.bill))
+		require.Equal(t, []string{"erased tenants"}, p.erasureLocks(p.visit))
+	})
+}
+
+func TestModuleThatTakesAnEraserExportsFromOtherNodes(t *testing.T) {
+	t.Parallel()
+	var eraser *erasure.Eraser
+	keep := func(e *erasure.Eraser) modules.Runner {
+		eraser = e
+		return idleRunner{}
+	}
+	archive := modules.New(contract.Contract{Module: "archive"}, modules.Run(keep),
+		modules.Database(fstest.MapFS{"1_notes.sql": {Data: []byte(notesTable)}}))
+	p := start(t, modulestest.Wire, archive)
+	p.fill()
+	var export bytes.Buffer
+	require.NoError(t, eraser.Export(p.as(erased), &export))
+	require.Equal(t, 2, strings.Count(export.String(), "secret"))
+}
+
+type idleRunner struct{}
+
+func (idleRunner) Start(context.Context) error { return nil }
+func (idleRunner) Stop()                       {}
+
 func TestErasureWaitsUntilEveryModuleHasAgreed(t *testing.T) {
 	eachPlacement(t, func(t *testing.T, mode modulestest.Mode) {
 		var review *sql.DB

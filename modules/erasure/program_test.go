@@ -181,6 +181,15 @@ func (p *program) requireErased() {
 	p.requireNotes("kept")
 }
 
+// erasureLocks returns the parts in a module's holon_needs that are about erasures, including that of their table's migrations.
+func (p *program) erasureLocks(module running) []string {
+	p.t.Helper()
+	const query = `SELECT part FROM holon_needs WHERE part LIKE '%eras%' AND version > 0`
+	parts, err := storage.Select(clinic.All(p.t.Context()), module.db, func(part *string) []any { return []any{part} }, query)
+	require.NoError(p.t, err)
+	return parts
+}
+
 func (p *program) execForAll(module running, statement string) {
 	p.t.Helper()
 	_, err := module.db.ExecContext(clinic.All(p.t.Context()), statement)

@@ -52,6 +52,7 @@ func TestErasureWaitsForAReplicaOfAnEarlierRelease(t *testing.T) {
 	p.execForAll(p.bill, `INSERT INTO holon_nodes (id, node, release, until) VALUES ('old+2+', 'old', '0.6', now() + interval '59 s')`)
 	p.erase()
 	p.awaitWaitingFor("module bill waits for node old")
+	require.Empty(t, p.erasureLocks(p.bill), "the lock would stop the running replica")
 	p.requireNotes("kept", "secret")
 	p.execForAll(p.bill, `UPDATE holon_nodes SET until = now() WHERE node = 'old'`)
 	p.requireErased()

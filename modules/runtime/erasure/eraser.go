@@ -95,6 +95,14 @@ func (e *Eraser) Request(ctx context.Context, req Request) (Report, error) {
 	if !mergeResults(results).Exists() {
 		return Report{}, firstError(results)
 	}
+	// A module closes the tenant even if it cannot store the step Close, so that step is sent only now that a record exists.
+	if erasure.Step == records.Check && firstError(checks) == nil {
+		erasure = erasure.Next(time.Now())
+		closed := e.hub.callAll(ctx, e.caller, request{Operation: opMerge, Erasure: erasure})
+		if mergeResults(closed).Exists() { // otherwise the modules get there by themselves
+			results = closed
+		}
+	}
 	return newReport(results), nil
 }
 
@@ -124,10 +132,7 @@ func (r Request) apply(checks []result) (records.Erasure, error) {
 	default:
 		return e, status.New(status.Invalid, "", "the export must be await, written or skip, not %.40q", r.Export)
 	}
-	switch {
-	case e.Step == records.Check && haveAllAgreed:
-		e.Step = records.Close
-	case e.Step == records.Complete && r.SweepsAgain:
+	if e.Step == records.Complete && r.SweepsAgain {
 		e = e.Again()
 	}
 	return e, nil

@@ -58,6 +58,15 @@ func TestOnlyOperatorsAndModulesThatTakePartSendRequests(t *testing.T) {
 	require.NoError(t, send(peer, "node"))
 }
 
+func TestModuleWithoutAnEraserGetsNoRows(t *testing.T) {
+	t.Parallel()
+	p := &Participant{module: "bill", hub: &Hub{modules: []string{"bill", "visit"}, exporters: []string{"bill"}}}
+	peer := new(trust.Peer)
+	peer.Modules = []string{"visit"}
+	req := &wire.Request{Peer: peer, Caller: "visit", Body: []byte(`{"op":"export","erasure":{"tenant":"acme"}}`)}
+	require.ErrorContains(t, p.receive(t.Context(), req, new(bytes.Buffer)), "module visit may not export tenants")
+}
+
 func TestListHasAllRecordsUnlessTheChecksumMatches(t *testing.T) {
 	t.Parallel()
 	hub := &Hub{modules: []string{"bill"}}

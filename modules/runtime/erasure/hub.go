@@ -24,13 +24,16 @@ type Hub struct {
 	tenant contract.ContextValueInfo
 	// modules names the program's modules that have a database, in order.
 	modules []string
+	// exporters names those of them whose code can use an Eraser. Only they and operators get rows from another node.
+	exporters []string
 	// local holds the *Participant of each module on this node that has loaded its records.
 	local sync.Map
 }
 
-// NewHub returns the hub of a node. modules names the program's modules that have a database, in order.
-func NewHub(d *dispatch.Dispatcher, tenant contract.ContextValueInfo, modules []string) *Hub {
-	return &Hub{dispatcher: d, tenant: tenant, modules: modules}
+// NewHub returns the hub of a node. modules names the program's modules that have a database, in order, and exporters those that may
+// export tenants.
+func NewHub(d *dispatch.Dispatcher, tenant contract.ContextValueInfo, modules, exporters []string) *Hub {
+	return &Hub{dispatcher: d, tenant: tenant, modules: modules, exporters: exporters}
 }
 
 // For returns an eraser that calls in the name of a module, or of contract.Node.

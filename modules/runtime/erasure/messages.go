@@ -63,7 +63,8 @@ func (p *Participant) Register() error {
 	return p.hub.dispatcher.HandleRaw(methodOf(p.module), p.receive)
 }
 
-// receive serves a request from another node, which must be an operator's, or run a module that takes part.
+// receive serves a request from another node, which must be an operator's, or run a module that takes part. Each such module may send
+// any record, because it may be the only one that has it.
 func (p *Participant) receive(ctx context.Context, r *wire.Request, out *bytes.Buffer) error {
 	if !r.Peer.MayCallAs(r.Caller) {
 		return status.New(status.PermissionDenied, "caller_unproved",
@@ -76,6 +77,10 @@ func (p *Participant) receive(ctx context.Context, r *wire.Request, out *bytes.B
 	var req request
 	if err := json.Unmarshal(r.Body, &req); err != nil {
 		return status.New(status.Malformed, "", "the request about an erasure cannot be read: %v", err)
+	}
+	if req.Operation == opExport && r.Caller != string(contract.Node) && !slices.Contains(p.hub.exporters, r.Caller) {
+		return status.New(status.PermissionDenied, "caller_not_allowed",
+			"module %s may not export tenants, because it takes no *erasure.Eraser in the release of module %s", r.Caller, p.module)
 	}
 	return json.NewEncoder(out).Encode(p.serve(ctx, req))
 }

@@ -20,8 +20,8 @@ import (
 // Hook is a function of modules.OnErase.
 type Hook func(context.Context) error
 
-// Participant does one module's part of all erasures, for one run of the module. The kernel calls Register, Load, CatchUp, Start and Stop,
-// in this order.
+// Participant does one module's part of all erasures, for one run of the module. The kernel calls Register, Load, CatchUp, Start, Unload
+// and Stop, in this order.
 type Participant struct {
 	module string
 	hub    *Hub
@@ -78,6 +78,9 @@ func (p *Participant) Load(ctx context.Context) error {
 	return nil
 }
 
+// Unload keeps this node's requests from reaching the participant. It must follow Load, even after a failed start.
+func (p *Participant) Unload() { p.hub.local.CompareAndDelete(p.module, p) }
+
 // Start resumes the unfinished erasures, and begins to look for new ones.
 func (p *Participant) Start(ctx context.Context) error {
 	ctx, p.cancel = context.WithCancel(callctx.InBackground(context.WithoutCancel(ctx)))
@@ -97,7 +100,6 @@ func (p *Participant) Start(ctx context.Context) error {
 
 // Stop interrupts the running steps, and waits for them.
 func (p *Participant) Stop() {
-	p.hub.local.CompareAndDelete(p.module, p)
 	p.mu.Lock()
 	p.spawn = nil
 	p.mu.Unlock()

@@ -29,7 +29,7 @@ func (p *Participant) followReplicas(ctx context.Context) {
 }
 
 // confirmClosed records that this replica has done the step Close, and returns a waitError until all replicas have. One that starts later
-// needs no such record, because it takes its lease before it loads the erasures.
+// needs no such record, because it takes its lease before it loads the erasures, or is locked out.
 func (p *Participant) confirmClosed(ctx context.Context, r records.Record) error {
 	if !p.db.Shared() {
 		return nil

@@ -67,7 +67,8 @@ func (p *Participant) check(ctx context.Context, tenant string) (hasRows bool, e
 	return len(firstRow) > 0, err
 }
 
-// closeTenant waits until the tenant's work has ended on all nodes of the module. This node has closed the tenant when it read r.
+// closeTenant waits until the tenant's work has ended on all nodes of the module, and keeps nodes from starting that would serve it again.
+// This node has closed the tenant when it read r.
 func (p *Participant) closeTenant(ctx context.Context, r records.Record) error {
 	if !hasClosed(r, p.db.LeaseID()) {
 		p.noteActivity(r.Tenant, "waits for a transaction, handler, job or step of the tenant to end")
@@ -75,7 +76,13 @@ func (p *Participant) closeTenant(ctx context.Context, r records.Record) error {
 	if err := p.work.AwaitIdle(ctx, r.Tenant); err != nil {
 		return err
 	}
-	return p.confirmClosed(ctx, r)
+	if err := p.confirmClosed(ctx, r); err != nil { // first, because the lock would stop a running replica of an earlier release
+		return err
+	}
+	if err := p.store.LockOutEarlierReleases(ctx); err != nil {
+		return err
+	}
+	return p.confirmClosed(ctx, r) // such a replica may have started just before the lock
 }
 
 func (p *Participant) runHooks(ctx context.Context, id string) (err error) {

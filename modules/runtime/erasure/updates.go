@@ -63,7 +63,7 @@ func (p *Participant) save(ctx context.Context, stored []records.Record, change 
 	for _, before := range stored {
 		r := before
 		apply(&r)
-		if r.IsClosed() { // even if the write fails
+		if r.IsClosed() { // even if the write fails, because some module has stored the erasure
 			p.work.Close(r.Tenant)
 		}
 		if r == before {

@@ -24,7 +24,14 @@ func takesPartInErasures(all []Module, m Module) bool {
 
 func newErasureHub(p Placement, d *dispatch.Dispatcher) *erasure.Hub {
 	participants := slices.DeleteFunc(slices.Clone(p.All), func(m Module) bool { return !takesPartInErasures(p.All, m) })
-	return erasure.NewHub(d, ProgramTenants(p.All).Value, Names(participants))
+	exporters := slices.DeleteFunc(slices.Clone(participants), func(m Module) bool { return !m.mayTakeEraser() })
+	return erasure.NewHub(d, ProgramTenants(p.All).Value, Names(participants), Names(exporters))
+}
+
+// mayTakeEraser reports whether the module's own code takes an eraser, or has fx options that could hide that.
+func (m Module) mayTakeEraser() bool {
+	usage := wiring.InspectOptions(m.Implementation)
+	return usage.HasRaw || slices.Contains(usage.Takes, wiring.KeyOf[*authors.Eraser]())
 }
 
 func newAuthorsEraser(hub *erasure.Hub, name enclosingModuleName) *authors.Eraser {
@@ -58,6 +65,13 @@ func (runs moduleRunList) loadErasures(ctx context.Context) error {
 		p.CatchUp(ctx)
 		return ctx.Err()
 	})...)
+}
+
+// unloadErasures undoes loadErasures, so that requests go to the node that runs the module now.
+func (runs moduleRunList) unloadErasures() {
+	for _, p := range collectFromModules(runs, runnersOfType[*erasure.Participant]) {
+		p.Unload()
+	}
 }
 
 // Eraser returns an operator's access to the erasures of all modules, also on other nodes.

@@ -202,6 +202,7 @@ func (run *moduleRun) stopTimeout() time.Duration {
 // takes longer, stop leaves it running and returns an error.
 func (run *moduleRun) stop(ctx context.Context, callsTimeout time.Duration) error {
 	run.unregisterHandlers(ctx, callsTimeout)
+	moduleRunList{run}.unloadErasures()
 	defer run.watchHub.StopSending(ctx, run.name) // stopped last, because a runner or a hook may still publish
 	ctx, cancel := context.WithTimeout(ctx, run.stopTimeout())
 	defer cancel()

@@ -131,6 +131,7 @@ func (runs moduleRunList) closeStores(ctx context.Context) error {
 
 func (runs moduleRunList) startModules(ctx context.Context) error {
 	if err := runs.loadErasures(ctx); err != nil {
+		runs.unloadErasures()
 		return err
 	}
 	for _, run := range runs { // first, because a watcher may start before its publisher

@@ -2,6 +2,8 @@ package dbcopy
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +11,7 @@ import (
 	"holon/modules/runtime/db/owntables"
 	"holon/modules/runtime/db/owntables/catalog"
 	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/deploy/migrate"
 )
 
 // markOwnTables gives each of holon's tables in one database its declaration. A module that does not use a component may have a table with
@@ -93,6 +96,24 @@ func checkNothingWaits(ctx context.Context, tx sqlconn.DBTX, module string) erro
 			return fmt.Errorf("module %s has %s (%d), which SQLite cannot hold: run the module until its table %s is empty",
 				module, t.declared.Holds, count, t.name)
 		}
+	}
+	return nil
+}
+
+// copyErasureLock keeps out of the target the releases that an erasure has locked out of the source.
+func copyErasureLock(ctx context.Context, source, target sqlconn.DBTX) error {
+	const selectLock = `SELECT version, release FROM holon_needs WHERE part = $1`
+	const insertLock = `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`
+	lock := migrate.Requirement{Part: migrate.ErasuresPart}
+	err := source.QueryRowContext(ctx, selectLock, lock.Part).Scan(&lock.Version, &lock.Release)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil
+	}
+	if err == nil {
+		_, err = target.ExecContext(ctx, insertLock, lock.Part, lock.Version, lock.Release)
+	}
+	if err != nil {
+		return fmt.Errorf("copy the row %q of holon_needs: %w", lock.Part, err)
 	}
 	return nil
 }

@@ -49,6 +49,32 @@ func TestUnknownTableOfHolonIsRefused(t *testing.T) {
 	}
 }
 
+func TestCopyKeepsTheLockOfAnErasure(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	dir, server := t.TempDir(), database(t)
+	m := open(t, dir, nil)
+	m.write(t, func(ctx context.Context, db sqlconn.DBTX) error {
+		_, err := db.ExecContext(ctx, `INSERT INTO holon_needs VALUES ('erased tenants', 1, '2.0')`)
+		return err
+	})
+	m.close(t)
+	for _, step := range []struct {
+		copyData copyFunc
+		target   *moduledb.Server
+	}{{copyTableToPostgres, server}, {toFiles, nil}} {
+		_, err := step.copyData.run(t, dir, server, nil)
+		require.NoError(t, err)
+		m = open(t, dir, step.target)
+		var release string
+		m.write(t, func(ctx context.Context, db sqlconn.DBTX) error {
+			return db.QueryRowContext(ctx, `SELECT release FROM holon_needs WHERE part = 'erased tenants' AND version = 1`).Scan(&release)
+		})
+		require.Equal(t, "2.0", release)
+		m.close(t)
+	}
+}
+
 // The rules for the scheduler's tables do not apply to a module without schedules, which has tables with those names.
 func TestTablesNamedLikeThoseOfAnUnusedComponent(t *testing.T) {
 	testenv.Slow(t)

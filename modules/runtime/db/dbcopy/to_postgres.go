@@ -156,6 +156,9 @@ func (c *moduleCopy) copyTablesIntoSchema(ctx context.Context, file, tx sqlconn.
 	if _, err := tx.ExecContext(ctx, "SET CONSTRAINTS ALL IMMEDIATE;"+addKeys); err != nil {
 		return nil, fmt.Errorf("check foreign keys: %w", err)
 	}
+	if err := copyErasureLock(ctx, file, tx); err != nil {
+		return nil, err
+	}
 	if err := copyIDCounters(ctx, file, tx, tables, sequence.copyToPostgres); err != nil {
 		return nil, err
 	}

@@ -214,6 +214,9 @@ func (c *moduleCopy) copyDataIntoSQLiteFile(ctx context.Context, server sqlconn.
 				return err
 			}
 		}
+		if err := copyErasureLock(ctx, server, file); err != nil {
+			return err
+		}
 		return copyIDCounters(ctx, file, server, tables, sequence.copyToSQLite)
 	})
 	if err != nil {

@@ -69,7 +69,7 @@ func (s *Set) CheckReleaseMayWrite(requirements []Requirement, latest map[string
 		if r.Part == FormatPart {
 			continue // CheckFormat has checked the format
 		}
-		if r.Part == tenantsPart || r.Part == RulesPart && r.Version <= Rules {
+		if r.Part == tenantsPart || r.Part == ErasuresPart && r.Version == 1 || r.Part == RulesPart && r.Version <= Rules {
 			continue
 		}
 		if table, isHandover := strings.CutPrefix(r.Part, handoverPrefix); isHandover && !s.stillUsesTable(table) {

@@ -126,6 +126,14 @@ func (s *Store) Replicas(ctx context.Context) (leases []presence.Lease, err erro
 	return leases, err
 }
 
+// LockOutEarlierReleases keeps the releases that know no erasures from using the database, for good.
+func (s *Store) LockOutEarlierReleases(ctx context.Context) error {
+	if err := s.queries.Write(write.MarkFreeing(s.asOwner(ctx)), s.db.Unopened(s.db.Module()).RequireErasures); err != nil {
+		return fmt.Errorf("lock out the releases that cannot erase tenants: %w", err)
+	}
+	return nil
+}
+
 func (s *Store) read(ctx context.Context, fn func(context.Context, sqlconn.DBTX) error) error {
 	if err := s.queries.Read(s.asOwner(ctx), fn); err != nil {
 		return fmt.Errorf("read the state of erasures: %w", err)
