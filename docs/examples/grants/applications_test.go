@@ -26,7 +26,8 @@ func TestDrafts(t *testing.T) {
 		require.Contains(t, string(created.Body), `"granted_cents":null`)
 		require.Equal(t, created.Body, ada.do("POST applications", choir, "Idempotency-Key", "first").Body)
 		require.Equal(t, []string{"Choir"}, ada.titles(""))
-		ada.do("POST applications", application.Proposal{Title: "Lost", FundID: 99, Cents: 1}).Problem(t, http.StatusUnprocessableEntity, "unknown_fund")
+		ada.do("POST applications", application.Proposal{Title: "Lost", FundID: 99, Cents: 1}).
+			Problem(t, http.StatusUnprocessableEntity, "unknown_fund")
 
 		path := ada.draft("Mural", arts, 100)
 		edit := application.Proposal{Title: "Telescope", Summary: "For the school", FundID: science, Cents: 200}
