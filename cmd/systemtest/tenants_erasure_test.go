@@ -138,6 +138,7 @@ func eraseUnderKills(t *testing.T, database string, groups ...string) {
 	require.Regexp(t, erasedTenant+` +complete `, h.run(exit.OK, "erasures"))
 	require.Contains(t, h.run(exit.Failed, "export", erasedTenant), "cannot be exported")
 	require.Contains(t, h.run(exit.OK, "export", keptTenant), keptMarker)
+	require.Contains(t, h.run(exit.Failed, "export", "mistyped"), "no module has a row")
 	require.Regexp(t, `ward +0\nthe erasure of the tenant `+erasedTenant+` is complete\n$`, h.run(exit.OK, "erase", erasedTenant, "--yes"))
 	var report erasure.Report
 	output := h.executable.Run(t, "tenants", "erase", keptTenant, "--yes", "-o", "json", "--config", "none", "--data-dir", h.dir)

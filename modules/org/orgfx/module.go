@@ -40,7 +40,9 @@ func With(o Options) modules.Module {
 		modules.Serve(api.NewClient, api.Methods[*service.Service]),
 		modules.TenantDirectory(org.Current, o.newDirectory),
 		modules.Job(org.InvitationWasCreated, (*service.Service).MailInvitation),
-		modules.On(user.WasDeleted, (*service.Service).ForgetAccount),
+		// After a restore of this module, a replay removes the accounts that were deleted since the backup.
+		modules.Subscribe(contract.Subscriber{Name: "org.events", Replayable: true},
+			modules.On(user.WasDeleted, (*service.Service).ForgetAccount)),
 		modules.OnErase((*service.Service).EndAccess),
 		modules.Subscribe(contract.Subscriber{Name: "org.erasures"},
 			modules.Job(org.WasDeleted, (*service.Service).AwaitErasure),

@@ -40,11 +40,15 @@ func (f *NodeFinder) ModuleStartAdviser(c *cobra.Command, e program.CommandEnvir
 	}
 }
 
-// RestoredCredentialsWarning returns a warning for an operator who restores older data of the module "user". Such data can make revoked
-// sessions and keys valid again, so the warning lists the commands that revoke them. The result is "" if modules does not include
-// "user".
+// RestoredCredentialsWarning returns a warning for an operator who restores older data of the module "user" or "org". Such data can make
+// ended access valid again, so the warning lists the commands that end it. The result is "" if modules includes neither.
 func RestoredCredentialsWarning(c *cobra.Command, p program.Program, modules ...string) string {
-	return TextIf(p.HasModule("user") && slices.Contains(modules, "user"), fmt.Sprintf(`
+	flags := NodeFlagsAsTyped(c)
+	return TextIf(p.HasModule("user") && slices.Contains(modules, "user"), fmt.Sprintf(restoredAccountsWarning, flags)) +
+		TextIf(p.HasOrgModule() && slices.Contains(modules, "org"), fmt.Sprintf(restoredOrgsWarning, flags))
+}
+
+const restoredAccountsWarning = `
 Access that has ended since the time of this data can come back: sessions, revoked API keys, deleted or suspended accounts, removed
 roles, old passwords and unexpired links. A gateway refuses only the tokens and keys whose end it remembers.
 When the nodes run, end all sessions, and review the admins, the accounts and the keys:
@@ -54,8 +58,14 @@ When the nodes run, end all sessions, and review the admins, the accounts and th
   holon apikey ls%[1]s
 Revoke single keys by their ID. Or revoke all keys, including those that programs still need:
   holon apikey revoke --all%[1]s
-`, NodeFlagsAsTyped(c)))
-}
+`
+
+const restoredOrgsWarning = `
+Organisations return to the time of this data, with their removed members, former roles, revoked keys and open invitations. Those that
+were created since are gone, but their rows stay in each module that is not restored. When the nodes run, tell the owners, and review:
+  holon org ls%[1]s
+  holon org show ID%[1]s
+`
 
 // NodeFlagsAsTyped returns the --data-dir, --config and --admin flags that the user typed, for appending to a suggested command. Each
 // flag is preceded by a space.

@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/erasure"
 )
 
@@ -41,7 +42,11 @@ func newExportCommand(e program.CommandEnvironment) *cobra.Command {
 			if terminal.IsTerminal(out) {
 				out = &terminal.SafeWriter{To: out}
 			}
-			return copyExport(c.Context(), n, args[0], out)
+			hasRows, err := copyExport(c.Context(), n, args[0], out)
+			if err == nil && !hasRows {
+				return exit.Errorf("check the ID", "no module has a row of the tenant %s", args[0])
+			}
+			return err
 		},
 	}
 	finder.AddFlags(c)
@@ -49,12 +54,14 @@ func newExportCommand(e program.CommandEnvironment) *cobra.Command {
 }
 
 // copyExport writes a tenant's export to w, and syncs w if it is a file.
-func copyExport(ctx context.Context, n admin.Client, tenant string, w io.Writer) error {
-	return erasure.CopyPages(w, func(from erasure.Position) ([]byte, erasure.Position, error) {
+func copyExport(ctx context.Context, n admin.Client, tenant string, w io.Writer) (hasRows bool, err error) {
+	err = erasure.CopyPages(w, func(from erasure.Position) ([]byte, erasure.Position, error) {
 		var page admin.ExportPage
 		err := n.Post(ctx, admin.ExportPath, admin.ExportRequest{Tenant: tenant, From: from}, &page)
+		hasRows = hasRows || len(page.Lines) > 0
 		return page.Lines, page.Next, err
 	})
+	return hasRows, err
 }
 
 func newErasuresCommand(e program.CommandEnvironment) *cobra.Command {

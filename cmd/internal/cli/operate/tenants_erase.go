@@ -159,7 +159,7 @@ func (o *eraseCommand) closeAndCopy(file *os.File) error {
 	}
 	_, err := o.waitWhile(erasure.Report.AwaitsClosing)
 	if err == nil {
-		err = copyExport(ctx, o.node, o.tenant, file)
+		_, err = copyExport(ctx, o.node, o.tenant, file)
 	}
 	if err != nil {
 		return exit.Errorf("repeat the command; the erasure deletes nothing before its export", "the export was not written: %v", err)

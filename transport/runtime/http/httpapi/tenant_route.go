@@ -10,6 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"holon/transport/contract"
+	"holon/transport/status"
 )
 
 // tenantParam returns the path parameter that names the route's tenant, or "".
@@ -48,10 +49,26 @@ func (ch *routeChain) addTenantAccess(c huma.Context, next func(huma.Context)) {
 
 // authenticator returns what checks the token of the context's request.
 func (ch *routeChain) authenticator(ctx context.Context) Authenticator {
-	if ch.route.Tenant == nil {
-		return ch.auth
+	switch {
+	case ch.route.Tenant != nil:
+		return tenantAccessOf(ctx)
+	case ch.tenants != nil:
+		return keyExplainer{ch}
 	}
-	return tenantAccessOf(ctx)
+	return ch.auth
+}
+
+// keyExplainer is the Authenticator of a route without a rule. It says why a tenant's API key is refused there.
+type keyExplainer struct{ *routeChain }
+
+var errKeyOutsideTenant = status.New(status.Unauthenticated, "invalid_token", "a tenant's API key works only on the routes of a tenant")
+
+func (e keyExplainer) Authenticate(ctx context.Context, token string) (contract.Principal, error) {
+	p, err := e.auth.Authenticate(ctx, token)
+	if status.CodeOf(err) == status.Unauthenticated && e.tenants.directory.IsKey(token) {
+		return p, errKeyOutsideTenant
+	}
+	return p, err
 }
 
 // admitToTenant is the second step. It checks the caller's membership, and puts the tenant and the caller's roles there into the context.

@@ -190,6 +190,7 @@ func TestTenantRuleAdmits(t *testing.T) {
 			require.Equal(t, want[i], outcomeOf(t, e.getAs(t, token, target)), "%q at %s", token, target)
 		}
 	}
+	require.Contains(t, e.getAs(t, "key-n", "/plain").Body.String(), "works only on the routes of a tenant")
 }
 
 func TestOutsiderCannotTellWhetherATenantExists(t *testing.T) {
