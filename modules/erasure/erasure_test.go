@@ -253,7 +253,8 @@ func TestExportHasRowsThatExceedAMessage(t *testing.T) {
 	lines := strings.Split(strings.TrimSpace(export.String()), "\n")
 	require.Len(t, lines, len(notes))
 	for i, text := range notes {
-		require.True(t, strings.Contains(lines[i], `"`+text+`"`), "line %d", i)
+		hasText := strings.Contains(lines[i], `"`+text+`"`) // require.Contains would print megabytes
+		require.True(t, hasText, "line %d", i)
 	}
 
 	p.Withdraw("bill")

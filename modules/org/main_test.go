@@ -26,6 +26,7 @@ import (
 	"holon/modules/org/orgfx"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 
@@ -60,9 +61,7 @@ func onBothEngines(t *testing.T, test func(*testing.T, *clinic), options ...modu
 
 func startOnPostgres(t *testing.T, options ...modulestest.Option) *clinic {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs PostgreSQL")
-	}
+	testenv.Slow(t)
 	return start(t, modulestest.InProcess.OnPostgres(), options...)
 }
 

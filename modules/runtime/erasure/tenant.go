@@ -15,9 +15,9 @@ import (
 func parseTenant(value contract.ContextValueInfo, id string) (tenancy.Tenant, error) {
 	quoted, _ := json.Marshal(id) // encoding a string cannot fail
 	for _, text := range [][]byte{quoted, []byte(id)} {
-		switch tenant := decodeTenant(value, text); {
-		case tenant.ID == "":
-		case tenant.ID == id:
+		switch tenant := decodeTenant(value, text); tenant.ID {
+		case "":
+		case id:
 			return tenant, nil
 		default:
 			return tenancy.Tenant{}, status.New(status.Invalid, "invalid_tenant", "the ID of the tenant %.200q is written as %s", id, tenant.ID)

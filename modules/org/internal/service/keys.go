@@ -73,6 +73,6 @@ func (s *Service) RevokeKey(ctx context.Context, r org.ItemRef) (struct{}, error
 		if err := storage.ExecOne(ctx, s.db, errKeyNotFound, `DELETE FROM api_keys WHERE id = $1`, r.ID); err != nil {
 			return err
 		}
-		return s.publishChange(ctx, org.KeyWasRevoked.Fact(org.Changed{ID: r.ID}))
+		return s.publishChange(ctx, org.KeyWasRevoked.Fact(org.Changed(r)))
 	})
 }
