@@ -117,7 +117,7 @@ RACE_ENV = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 RAPID_CHECKS=10 GOEXPERIMENT=n
   .ci/need $(firstword $(shell go env CC))
 # The packages whose goroutines share the most state. The nodes of the system tests bring all others under the race detector.
 SHARED_STATE := $(SYSTEM) $(addprefix holon/, cluster modules cmd/internal/node/move \
-  modules/storage $(addprefix modules/runtime/, work/eventlog messaging/watching deploy/migrate) \
+  modules/storage $(addprefix modules/runtime/, work/eventlog messaging/watching deploy/migrate) modules/erasure \
   $(addprefix modules/runtime/db/, enginetest moduledb pg pg/pgdriver sqlite write) \
   $(addprefix modules/gateway/internal/, auth limit proxy) $(addprefix modules/registry/internal/, core lease) \
   transport/events $(addprefix transport/runtime/, calls/dispatch delivery http/httpapi peers/balance peers/wire wake))

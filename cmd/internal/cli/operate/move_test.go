@@ -51,11 +51,12 @@ func TestMovePlan(t *testing.T) {
   pause  about 40ms (two round trips)
   !! A setting differs.
 
-FROM → TO               KIND    RATE   AFTER THE MOVE
-gateway → order         calls   20/s   crosses the network
-order → user            calls   -      no longer crosses the network
-order ⇢ user.orders     events  9.5/s  no longer crosses the network
-user ⇢ order.customers  events  -      no longer crosses the network
+FROM → TO                    KIND    RATE   AFTER THE MOVE
+gateway → order              calls   20/s   crosses the network
+order → user                 calls   -      no longer crosses the network
+order ⇢ user.orders          events  9.5/s  no longer crosses the network
+user ⇢ order.customers       events  -      no longer crosses the network
+user ⇢ order.stored_replies  events  -      no longer crosses the network
 forecast each route's time with: holon meter --apart order --rtt 1ms --admin 127.0.0.1:1
 
 nothing has changed
