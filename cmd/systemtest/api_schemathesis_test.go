@@ -92,6 +92,11 @@ parameters."path.id" = {dictionary = "documents", probability = 0.8}
 include-tag = "user"
 enabled = false
 
+# The user might lose the rights that the other operations need.
+[[operations]]
+include-path-regex = '/members/'
+enabled = false
+
 # Schemathesis would wait for the first event.
 [[operations]]
 include-operation-id = "watch-applications"
@@ -114,7 +119,7 @@ func TestSchemathesisOnGrants(t *testing.T) {
 		want := []string{"create-application", "list-applications", "get-application", "list-documents", "list-funds"}
 		run.signUp = signUpApplicant
 		if user == "staff" {
-			want = append(want, "add-fund", "export-payouts", "list-reviews", "add-review", "list-members", "list-invitations")
+			want = append(want, "add-fund", "export-payouts", "list-reviews", "add-review", "list-org-members", "invite-to-org", "create-org-key")
 			run.signUp = signUpStaff
 		} else {
 			want = append(want, "edit-application", "submit-application", "remove-document")

@@ -19,10 +19,12 @@ func TestEveryFieldOfARouteReachesTheGateway(t *testing.T) {
 			value.SetBool(true)
 		case reflect.Slice:
 			value.Set(reflect.MakeSlice(field.Type, 1, 1))
+		case reflect.Struct:
+			value.Field(0).SetString("text")
 		default:
 			value.Set(reflect.ValueOf(1).Convert(field.Type))
 		}
 		arrived := reflect.ValueOf(route.withInput(reflect.TypeFor[struct{}]())).FieldByName(field.Name)
-		require.Equal(t, value.Interface(), arrived.Interface(), field.Name)
+		require.Equal(t, value.Interface(), reflect.Indirect(arrived).Interface(), field.Name)
 	}
 }
