@@ -95,7 +95,7 @@ func approveApplication(t *testing.T, gateway *node, orgNode, applicationNode *n
 func (b *tab) readmePicture() []byte {
 	b.t.Helper()
 	b.do(chromedp.EmulateViewport(readmeWidth, 750))
-	for _, row := range []string{"handles", "read decision", "budget.reserve", "user.get", "step pay", "record payout"} {
+	for _, row := range []string{"handles", "read decision", "budget.reserve", "user.get", "org.get", "step pay", "record payout"} {
 		openers := fmt.Sprintf(`[...document.querySelectorAll('.steps [aria-expanded=true]')]
 			.filter(opener => opener.closest('tr').innerText.includes(%q))`, row)
 		evalJS[any](b, openers+".forEach(opener => opener.click())")
