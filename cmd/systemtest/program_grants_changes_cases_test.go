@@ -114,7 +114,7 @@ var grantsFieldChanges = []grantsChange{
 	{name: "remove an event field", unsafe: inAllTopics("owner"), edits: []sourceEdit{
 		{grantsContractFile, eventOwner, ""},
 		{grantsStoreFile, `Owner: a.Owner,`, ""},
-		{grantsAccessFile, `e.Owner == contract.PrincipalOf(ctx).Subject`, `!isStaff(ctx)`},
+		{grantsAccessFile, `e.Owner == contract.PrincipalOf(ctx).Subject`, `!org.Current.IsMember(ctx)`},
 	}},
 	{name: "convert an event field", edits: []sourceEdit{
 		renameEventStatus,
