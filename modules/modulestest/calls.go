@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -30,10 +31,10 @@ func Client[S any](n *Node, module string, caller contract.Caller) S {
 }
 
 // As returns a context for making calls on behalf of a user. subject is the user's ID, and roles are the user's roles. The called
-// module treats the user as if the gateway had verified the user's token.
+// module treats the user as if the gateway had verified the user's token. The user has just signed in, without a second factor.
 func As(t *testing.T, subject string, roles ...string) context.Context {
 	t.Helper()
-	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: subject, Roles: roles})
+	return contract.WithPrincipal(t.Context(), justSignedIn(subject, roles))
 }
 
 // AsMember is like [As], for a member of a tenant who has the roles there. The context has that tenant, as after a route with a
@@ -42,7 +43,16 @@ func AsMember[T any](t *testing.T, v contract.ContextValue[T], tenant T, subject
 	t.Helper()
 	ctx, err := v.With(t.Context(), tenant)
 	require.NoError(t, err)
-	return contract.WithPrincipal(ctx, contract.Principal{Subject: subject, Roles: tenantroles.Add(ctx, v.Name, nil, roles)})
+	return contract.WithPrincipal(ctx, justSignedIn(subject, tenantroles.Add(ctx, v.Name, nil, roles)))
+}
+
+// justSignedIn returns the principal of a user who has signed in now. An anonymous user has not signed in.
+func justSignedIn(subject string, roles []string) contract.Principal {
+	p := contract.Principal{Subject: subject, Roles: roles}
+	if !p.Anonymous() {
+		p.SignedInAt = time.Now().UTC().Truncate(time.Second)
+	}
+	return p
 }
 
 // Refused fails the test unless err has the given code and a message. If name is not empty, it must also equal [status.Error.Name].

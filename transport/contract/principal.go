@@ -27,6 +27,11 @@ type Principal struct {
 	Scopes []string `json:"scopes,omitempty"`
 	// Key is the ID of the request's API key. It is empty for a user who has signed in.
 	Key string `json:"key,omitempty"`
+	// SignedInAt is when the user last proved who they are, to the second. Refreshing a token does not change it. It is zero if the time
+	// is unknown, as for an API key.
+	SignedInAt time.Time `json:"signed_in_at,omitzero"`
+	// HasSecondFactor reports whether the user proved a second factor in that sign-in.
+	HasSecondFactor bool `json:"has_second_factor,omitempty"`
 	// signature is the gateway's proof that it has authenticated this user. It is set only if the user's identity came from another
 	// node. The field is a pointer so that logs do not print the signature.
 	signature *Signature
@@ -46,9 +51,15 @@ type seal struct {
 	until  time.Time
 }
 
-// Signature proves to other nodes that a gateway has authenticated a request's user. Text is the signature, and By holds the
-// certificates of the node that made it. Only holon itself uses this type.
-type Signature struct{ Text, By string }
+// Signature proves to other nodes that a gateway has authenticated a request's user. Only holon itself uses this type.
+type Signature struct {
+	// Text is the signature of the principal without SignedInAt and HasSecondFactor.
+	Text string
+	// WithSignIn is the signature of the whole principal. It is empty if those two fields are zero.
+	WithSignIn string
+	// By holds the certificates of the node that has signed.
+	By string
+}
 
 // Signature returns the gateway's proof that it has authenticated the user. The result is zero if the user's identity was created in
 // this process. Only holon itself calls this method.
@@ -72,7 +83,7 @@ func (p Principal) WithSignature(signature Signature) Principal {
 // Sealed returns a copy of p for which IsSealed is true until a field changes, or until the given time. Under --strict, that takes the place
 // of the gateway's signature. It proves nothing to another node. Only holon itself calls this method.
 func (p Principal) Sealed(until time.Time) Principal {
-	p.seal = &seal{fmt.Sprintf("%q%q%q%q", p.Subject, p.Roles, p.Scopes, p.Key), until}
+	p.seal = &seal{fmt.Sprintf("%q%q%q%q%d%t", p.Subject, p.Roles, p.Scopes, p.Key, p.SignedInAt.Unix(), p.HasSecondFactor), until}
 	return p
 }
 
