@@ -18,6 +18,10 @@ var CheckKey = contract.Method[KeyQuery, Access]{Name: "org.check_key", Idempote
 var ListChanges = contract.Method[Position, Changes]{Name: "org.list_changes", Idempotent: true,
 	Callers: []contract.Caller{contract.Gateway}}
 
+// FindHost describes the method org.find_host. See [Hosts.FindHost] for what it does.
+var FindHost = contract.Method[HostQuery, HostInfo]{Name: "org.find_host", Idempotent: true,
+	Callers: []contract.Caller{"user"}}
+
 // Invite describes the method org.invite. See [Invitations.Invite] for what it does.
 var Invite = contract.Method[InviteRequest, Invitation]{Name: "org.invite",
 	Callers: []contract.Caller{contract.Gateway}}
@@ -123,6 +127,7 @@ var methods = []contract.Described{
 	FindAccess,
 	CheckKey,
 	ListChanges,
+	FindHost,
 	Invite,
 	ListInvitations,
 	RevokeInvitation,

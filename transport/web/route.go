@@ -34,7 +34,7 @@ type Route struct {
 	// Scope admits additional API keys to the route: those with a scope of the form "<Scope>:NAME". The module must check NAME
 	// itself. Keys whose scope names this module or this route are admitted in any case.
 	Scope string
-	// NeedsClient makes the client's address available to the handler, through [ClientOf], and its device token, through [DeviceTokenOf].
+	// NeedsClient lets the handler call [ClientOf], [HostOf] and [DeviceTokenOf].
 	NeedsClient bool
 	// AdmitsDevices lets a client with a device token pass a rate limit that others at its address have used up. It is for a Public route
 	// that signs users in. The handler must call [AdmitDevice] first, or any client can pass the limit.

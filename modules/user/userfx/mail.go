@@ -56,7 +56,7 @@ func (r *mailRunner) FailingWork() []failingwork.Work { return r.params.Queue.Fa
 // program may have set the server only for its other modules.
 func newSMTP(settings *Settings, shared *mailer.Client, log *slog.Logger) user.Sender {
 	sender := builtInSender{client: *shared, log: log}
-	if !sender.client.HasServer() || !settings.Mail.hasLinkURLs() {
+	if !sender.client.HasServer() || !settings.mailSettings().hasLinkURLs() {
 		return nil
 	}
 	return sender
@@ -95,7 +95,7 @@ type workerParams struct {
 // newWorker returns the worker that sends queued mails, or nil if this node cannot send mail. In development, a node that has no mail
 // sender writes the mails into files.
 func (p workerParams) newWorker() (*links.Worker, error) {
-	s, sender := p.Settings.Mail.withDefaults(), p.Sender
+	s, sender := p.Settings.mailSettings(), p.Sender
 	builtIn := builtInSender{client: *p.Client, log: p.Log}
 	if sender == nil && builtIn.client.HasServer() {
 		p.Log.Warn("the user module does not use the mail server, because its links need the public address of the gateway",

@@ -12,7 +12,7 @@ import (
 
 // MailSettings is the section `user.mail` of the configuration. The section `smtp` names the server.
 type MailSettings struct {
-	URL        string        `yaml:"url" help:"public address of the gateway, such as https://shop.example.com; links in mails begin with it"`
+	URL        string        `yaml:"url" help:"address with which links in mails begin, which may have a path; empty means user.url"`
 	ResetPage  string        `yaml:"reset_page" help:"URL of your own page for password reset links; empty means the built-in page below url"`
 	VerifyPage string        `yaml:"verify_page" help:"URL of your own page for verification links; empty means the built-in page below url"`
 	Verify     string        `yaml:"verify" help:"how email addresses are verified; optional sends a link on request, send also sends one to each new address and changes an address only when its link is used, and require also refuses sign-in until the link is used"`
@@ -36,6 +36,13 @@ func (s MailSettings) withDefaults() MailSettings {
 	s.VerifyTTL = cmp.Or(s.VerifyTTL, 24*time.Hour)
 	s.PerIP = cmp.Or(s.PerIP, 30)
 	return s
+}
+
+// mailSettings returns the section `user.mail` with all its defaults.
+func (s *Settings) mailSettings() MailSettings {
+	mail := s.Mail.withDefaults()
+	mail.URL = cmp.Or(mail.URL, s.URL)
+	return mail
 }
 
 func (s MailSettings) validate() error {

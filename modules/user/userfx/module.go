@@ -35,7 +35,7 @@ func With(o Options) modules.Module {
 	if o.Sender != nil { // a Sender that takes a *sql.DB means one that its program provides, and must not get the accounts instead
 		database = kernel.Storage(store.Migrations, "") // it provides no *sql.DB
 	}
-	m := modules.New(user.Contract, database, store.New, newCore, o.newSender(), newMailQueue, newLinkService,
+	m := modules.New(user.Contract, database, store.New, newCore, o.newSender(), newMailQueue, newLinkService, newSites,
 		func() Options { return o },
 		func(c *core.Core, l *links.Service) (contractImplementation, *core.OrderTotals) {
 			return contractImplementation{c, l}, c.OrderTotals
@@ -45,6 +45,7 @@ func With(o Options) modules.Module {
 		roles.Declare(append([]string{contract.RoleAdmin}, o.Roles...)),
 		unchecked.Declare(user.Exists, user.Gone, user.ListRevocations, user.FindProfiles),
 		modules.Uses[org.Owners]("org"),
+		modules.Uses[org.Hosts]("org"),
 		modules.Serve(api.NewClient, api.Methods[contractImplementation]),
 		modules.SharedCommits(),
 		modules.SharedByTenants(),

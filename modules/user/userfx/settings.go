@@ -14,6 +14,10 @@ import (
 
 // Settings is the section `user` of the configuration.
 type Settings struct {
+	URL           string   `yaml:"url" help:"public address of the site, without a path, such as https://shop.example.com"`
+	Origins       []string `yaml:"origins" help:"further addresses at which users sign in, such as https://shop.example.org; no wildcards"`
+	PasskeyDomain string   `yaml:"passkey_domain" help:"domain on and below which a passkey works; a change makes existing passkeys useless; empty means the host of url"`
+
 	TokenTTL     time.Duration `yaml:"token_ttl" help:"how long an access token is valid; 1m to 24h"`
 	SessionTTL   time.Duration `yaml:"session_ttl" help:"maximum lifetime of a session, however often it is refreshed; from token_ttl to 8760h"`
 	SessionIdle  time.Duration `yaml:"session_idle" help:"how long a session lasts without a refresh; from token_ttl to 8760h"`
@@ -44,6 +48,7 @@ func (s *Settings) Validate() error {
 		configs.Between("guesses", s.Guesses, 0, 1000),
 		configs.Between("guesses_per_ip", s.GuessesPerIP, 0, 1_000_000),
 		s.Mail.withDefaults().validate(),
+		s.validateSites(),
 	)
 }
 

@@ -14,6 +14,7 @@ import (
 type everyMethodOfTheContract interface {
 	org.Service
 	org.Directory
+	org.Hosts
 	org.Invitations
 	org.Keys
 	org.Members
@@ -35,6 +36,7 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(org.FindAccess, impl.FindAccess).WithoutMiddleware(),
 		rpc.Handle(org.CheckKey, impl.CheckKey).WithoutMiddleware(),
 		rpc.Handle(org.ListChanges, impl.ListChanges).WithoutMiddleware(),
+		rpc.Handle(org.FindHost, impl.FindHost),
 		rpc.Handle(org.Invite, impl.Invite),
 		rpc.Handle(org.ListInvitations, impl.ListInvitations),
 		rpc.Handle(org.RevokeInvitation, impl.RevokeInvitation),
@@ -69,6 +71,7 @@ func NewClient(link rpc.Link) org.Service {
 		callFindAccess:             rpc.Bind(link, org.FindAccess),
 		callCheckKey:               rpc.Bind(link, org.CheckKey),
 		callListChanges:            rpc.Bind(link, org.ListChanges),
+		callFindHost:               rpc.Bind(link, org.FindHost),
 		callInvite:                 rpc.Bind(link, org.Invite),
 		callListInvitations:        rpc.Bind(link, org.ListInvitations),
 		callRevokeInvitation:       rpc.Bind(link, org.RevokeInvitation),
@@ -101,6 +104,7 @@ type generatedClient struct {
 	callFindAccess             func(context.Context, org.AccessQuery) (org.Access, error)
 	callCheckKey               func(context.Context, org.KeyQuery) (org.Access, error)
 	callListChanges            func(context.Context, org.Position) (org.Changes, error)
+	callFindHost               func(context.Context, org.HostQuery) (org.HostInfo, error)
 	callInvite                 func(context.Context, org.InviteRequest) (org.Invitation, error)
 	callListInvitations        func(context.Context, struct{}) (org.List[org.Invitation], error)
 	callRevokeInvitation       func(context.Context, org.ItemRef) (struct{}, error)
@@ -138,6 +142,10 @@ func (c *generatedClient) CheckKey(ctx context.Context, r org.KeyQuery) (org.Acc
 
 func (c *generatedClient) ListChanges(ctx context.Context, r org.Position) (org.Changes, error) {
 	return c.callListChanges(ctx, r)
+}
+
+func (c *generatedClient) FindHost(ctx context.Context, r org.HostQuery) (org.HostInfo, error) {
+	return c.callFindHost(ctx, r)
 }
 
 func (c *generatedClient) Invite(ctx context.Context, r org.InviteRequest) (org.Invitation, error) {

@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"errors"
 	"regexp"
 	"strings"
 
@@ -37,6 +38,19 @@ func (s *Service) labelOf(host string) string {
 		return ""
 	}
 	return label
+}
+
+// FindHost implements org.Hosts.
+func (s *Service) FindHost(ctx context.Context, r org.HostQuery) (org.HostInfo, error) {
+	access, err := s.FindAccess(ctx, org.AccessQuery{Host: r.Host, User: r.User})
+	if errors.Is(err, errOrgNotFound) {
+		return org.HostInfo{}, nil
+	}
+	if err != nil {
+		return org.HostInfo{}, err
+	}
+	isInDomain := s.config.Domain != "" && strings.HasSuffix("."+r.Host, "."+s.config.Domain)
+	return org.HostInfo{IsRegistered: true, IsInDomain: isInDomain, IsMember: access.IsMember}, nil
 }
 
 // ChangeHosts implements org.Operators.

@@ -96,8 +96,8 @@ func New(p Params) (*API, error) {
 			return nil, fmt.Errorf("register http metrics: %w", err)
 		}
 	}
-	routes := newRouteTable(p, &chainConfig{auth: p.Auth, guard: p.Guard, clientAddr: p.Client, conventions: d, stats: stats, metrics: metrics,
-		body: bodyReader{defaultLimit: p.Limits.MaxBody, metrics: metrics}, tenants: newTenantGate(p)})
+	routes := newRouteTable(p, &chainConfig{auth: p.Auth, guard: p.Guard, clientAddr: p.Client, clientHost: p.Host, conventions: d,
+		stats: stats, metrics: metrics, body: bodyReader{defaultLimit: p.Limits.MaxBody, metrics: metrics}, tenants: newTenantGate(p)})
 	a := &API{table: routes, stats: stats, dispatcher: &dispatcher{
 		table: routes, conventions: d, customConventions: d.isCustom(), limits: p.Limits, log: p.Log, stats: stats, metrics: metrics,
 		frontPage: p.Front, admission: p.Admission, overloadWarning: rate.Sometimes{Interval: time.Minute}, observer: newRequestObserver(p),

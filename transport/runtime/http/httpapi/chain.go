@@ -27,6 +27,7 @@ type chainConfig struct {
 	guard       Guard
 	tenants     *TenantGate
 	clientAddr  func(*http.Request) netip.Addr
+	clientHost  func(*http.Request) string
 	conventions *authAndErrorSettings
 	body        bodyReader
 	stats       *routestats.Table
@@ -96,7 +97,7 @@ func (ch *routeChain) steps() huma.Middlewares {
 		chain = append(chain, ch.addClientAddrToContext)
 	}
 	if r.NeedsClient {
-		chain = append(chain, addDeviceToContext)
+		chain = append(chain, ch.addHostToContext, addDeviceToContext)
 	}
 	if ch.conventions.cookies != nil || r.NeedsClient {
 		chain = append(chain, addCookieJarToContext)
@@ -275,6 +276,19 @@ func (ch *routeChain) limitConcurrency(c huma.Context, next func(huma.Context)) 
 func (ch *routeChain) addClientAddrToContext(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
 	next(huma.WithValue(c, clientKey{}, ch.clientAddr(r)))
+}
+
+// addHostToContext puts the host that the client has used into the context, for HostOf.
+func (ch *routeChain) addHostToContext(c huma.Context, next func(huma.Context)) {
+	r, _ := humago.Unwrap(c)
+	host := r.Host
+	if ch.clientHost != nil {
+		host = ch.clientHost(r)
+	}
+	if len(host) > maxHostLength || !contract.IsText(host) { // a method would refuse it
+		host = invalidHost
+	}
+	next(huma.WithValue(c, hostKey{}, host))
 }
 
 // findOptionalUser returns the user of a request to a public route, or the zero Principal if its credentials are missing or refused. It

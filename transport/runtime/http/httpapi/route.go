@@ -113,3 +113,18 @@ func ClientOf(ctx context.Context) netip.Addr {
 	a, _ := ctx.Value(clientKey{}).(netip.Addr)
 	return a
 }
+
+type hostKey struct{}
+
+const (
+	// maxHostLength is the length of the longest host name with a final dot and a port.
+	maxHostLength = 253 + len(".:65535")
+	// invalidHost replaces a value that cannot be a host. RFC 6761 reserves this name, so no site has it.
+	invalidHost = "invalid"
+)
+
+// HostOf returns the host that the client has used, which may have a port, on a route with NeedsClient.
+func HostOf(ctx context.Context) string {
+	host, _ := ctx.Value(hostKey{}).(string)
+	return host
+}

@@ -1,0 +1,166 @@
+// Package sites knows the addresses at which users sign in: those in the settings, and the host names of organisations. A request only
+// selects one of them, because its client can name any host. The package is internal to the user module.
+package sites
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"holon/modules/org"
+	"holon/transport/status"
+)
+
+// ErrUnknownSite is the error for a host that is neither configured nor registered.
+var ErrUnknownSite = status.New(status.NotFound, "unknown_site", "the request's host is not a known address of this site").
+	With(status.DetailHint, "the operator must set user.url to the site's public address, or add this one to user.origins")
+
+// Site is an address at which users sign in.
+type Site struct {
+	// Origin is spelled as browsers do, such as https://south.example.com.
+	Origin string
+	// PasskeyDomain is WebAuthn's RP ID on this site. It is empty for an IP address, where passkeys do not work.
+	PasskeyDomain string
+}
+
+// Settings has the validated settings user.url, user.mail.url, user.origins and user.passkey_domain. Each may be empty.
+type Settings struct {
+	URL, MailURL  string
+	Origins       []string
+	PasskeyDomain string
+	// LocalURL returns the node's own address, which is known only after its start. It is nil except in development and in tests.
+	LocalURL func() string
+}
+
+// Sites finds the site of a request. Find and Trusts may call the org module, so call them outside a transaction.
+type Sites struct {
+	public, mail  origin
+	configured    []origin
+	passkeyDomain string
+	localURL      func() string
+	hosts         org.Hosts
+}
+
+// New returns the sites. hosts is nil in a program without the org module.
+func New(settings Settings, hosts org.Hosts) *Sites {
+	s := &Sites{public: originOf(settings.URL), mail: originOf(settings.MailURL), localURL: settings.LocalURL, hosts: hosts}
+	s.passkeyDomain = cmp.Or(settings.PasskeyDomain, s.public.name)
+	for _, address := range slices.Concat([]string{settings.URL}, settings.Origins) {
+		if o := originOf(address); o != (origin{}) && !slices.Contains(s.configured, o) {
+			s.configured = append(s.configured, o)
+		}
+	}
+	return s
+}
+
+// Main returns the site of user.url. Without that setting, only a node in development has one: its own address.
+func (s *Sites) Main() (Site, bool) {
+	main := cmp.Or(s.public, s.local())
+	if main == (origin{}) {
+		return Site{}, false
+	}
+	return s.siteAt(main), true
+}
+
+// Origins returns the origins of user.url and user.origins.
+func (s *Sites) Origins() []string {
+	origins := make([]string, len(s.configured))
+	for i, o := range s.configured {
+		origins[i] = o.String()
+	}
+	return origins
+}
+
+// Find returns the site of a host from web.HostOf, or the main site for "". Errors: ErrUnknownSite, and those of the org module.
+func (s *Sites) Find(ctx context.Context, host string) (Site, error) {
+	if main, ok := s.Main(); ok && host == "" {
+		return main, nil
+	}
+	name, port, ok := splitHost(host)
+	if !ok {
+		return Site{}, ErrUnknownSite
+	}
+	if o, ok := s.findOwn(name, port); ok {
+		return s.siteAt(o), nil
+	}
+	base := cmp.Or(s.public, s.mail, s.local())
+	if base == (origin{}) {
+		return Site{}, ErrUnknownSite
+	}
+	info, err := s.findHost(ctx, name, "")
+	if err != nil {
+		return Site{}, err
+	}
+	if !info.IsRegistered {
+		return Site{}, ErrUnknownSite
+	}
+	return s.siteAt(newOrigin(base.scheme, name, base.port)), nil
+}
+
+// Trusts reports whether a site may get a secret of an account, such as a reset link. A customer may control the DNS of their
+// organisation's host name in a foreign domain, so only the members' secrets go there. accountID may be empty.
+func (s *Sites) Trusts(ctx context.Context, site Site, accountID string) (bool, error) {
+	o := originOf(site.Origin)
+	if _, ok := s.findOwn(o.name, o.port); ok {
+		return true, nil
+	}
+	info, err := s.findHost(ctx, o.name, accountID)
+	if err != nil {
+		return false, err
+	}
+	isInOwnDomain := info.IsInDomain || slices.ContainsFunc(s.configured, func(own origin) bool { return isAtOrBelow(o.name, own.name) })
+	return info.IsRegistered && (isInOwnDomain || info.IsMember), nil
+}
+
+// findOwn returns the origin of a host that is configured, or that is this machine during development.
+func (s *Sites) findOwn(name, port string) (origin, bool) {
+	for _, o := range s.configured {
+		if o == newOrigin(o.scheme, name, port) {
+			return o, true
+		}
+	}
+	if s.localURL != nil && isLoopback(name) {
+		return s.localOrigin(name, port), true
+	}
+	for _, o := range slices.Concat(s.configured, []origin{s.local()}) {
+		if o.name == name && name != "" { // a proxy may drop or change the port
+			return o, true
+		}
+	}
+	return origin{}, false
+}
+
+// localOrigin keeps the browser's port, which may be that of another replica or of a proxy. Only user.url can say that it has TLS.
+func (s *Sites) localOrigin(name, port string) origin {
+	if isLoopback(s.public.name) && port == s.public.port {
+		return newOrigin(s.public.scheme, name, port)
+	}
+	return newOrigin("http", name, port)
+}
+
+// local returns the node's own origin during development, and else the zero origin.
+func (s *Sites) local() origin {
+	if s.localURL == nil {
+		return origin{}
+	}
+	return originOf(s.localURL())
+}
+
+func (s *Sites) findHost(ctx context.Context, name, accountID string) (org.HostInfo, error) {
+	if s.hosts == nil {
+		return org.HostInfo{}, nil
+	}
+	return s.hosts.FindHost(ctx, org.HostQuery{Host: name, User: accountID})
+}
+
+func (s *Sites) siteAt(o origin) Site {
+	site := Site{Origin: o.String()}
+	switch {
+	case !IsDomain(o.name):
+	case isAtOrBelow(o.name, s.passkeyDomain):
+		site.PasskeyDomain = s.passkeyDomain
+	default:
+		site.PasskeyDomain = o.name
+	}
+	return site
+}
