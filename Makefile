@@ -289,7 +289,7 @@ $(CONSOLE)/lint/package-lock.json: ;
 lint-js: bin/js/node_modules/.package-lock.json ## lint the scripts of the console, the link pages and the example, and check their types
 	cd $(CONSOLE) && "$(CURDIR)/.ci/need" npm node lint/check.mjs "$(CURDIR)/bin/js" "$(CURDIR)/modules/user/internal/api/links.js" \
 	  "$(CURDIR)/modules/org/internal/api/page.js" \
-	  "$(CURDIR)"/docs/examples/grants/modules/page/static/*.js
+	  "$(CURDIR)"/docs/examples/grants/modules/page/static/*.js "$(CURDIR)/transport/runtime/testkit/openidtest/provider.mjs"
 
 vuln: ## look for known vulnerabilities, where their database can be reached
 	@out=$$($(VULN) ./... 2>&1); code=$$?; echo "$$out"; \

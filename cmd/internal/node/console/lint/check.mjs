@@ -1,6 +1,6 @@
 // Lints the console's scripts and checks their types. `make lint-js` runs it in the console's folder.
 // The first argument is the folder in which npm has installed the tools of package.json. The other arguments are scripts outside the
-// console, which are checked too.
+// console, which are checked too. Those that end in .mjs run in Node.js.
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -26,10 +26,11 @@ function concerns(error, files) {
 }
 
 /** Prints the type errors and the unused code in the files, and returns true if there are none. */
-function checkTypes(files) {
+function checkTypes(files, options = []) {
   const { target, module } = JSON.parse(readFileSync('jsconfig.json', 'utf8')).compilerOptions
   const strict = ['--allowJs', '--checkJs', '--strict', '--noUnusedLocals', '--noUnusedParameters']
-  const { status, stdout } = run('tsc', ['--ignoreConfig', '--noEmit', '--target', target, '--module', module, ...strict, ...files])
+  const flags = ['--ignoreConfig', '--noEmit', '--target', target, '--module', module, ...strict, ...options]
+  const { status, stdout } = run('tsc', [...flags, ...files])
   const allErrors = stdout.split(/^(?=\S)/m).filter(Boolean) // an error continues on indented lines
   if (status !== 0 && allErrors.length === 0) throw new Error(`tsc has failed with status ${status}, and printed no error`)
   const errors = allErrors.filter(error => concerns(error, files))
@@ -46,5 +47,11 @@ function lint(files) {
 
 const scripts = readdirSync('static').filter(name => name.endsWith('.js') && !unchecked.includes(name)).map(name => `static/${name}`)
 const otherScripts = process.argv.slice(3)
-const results = [checkTypes(['answers.d.ts', ...scripts]), checkTypes(otherScripts), lint(['lint/check.mjs', ...scripts, ...otherScripts])]
+const runsInNode = file => file.endsWith('.mjs')
+const results = [
+  checkTypes(['answers.d.ts', ...scripts]),
+  checkTypes(otherScripts.filter(file => !runsInNode(file))),
+  checkTypes(otherScripts.filter(runsInNode), ['--typeRoots', `${tools}/node_modules/@types`, '--types', 'node', '--skipLibCheck']),
+  lint(['lint/check.mjs', ...scripts, ...otherScripts]),
+]
 process.exitCode = results.includes(false) ? 1 : 0
