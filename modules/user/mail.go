@@ -18,6 +18,8 @@ const (
 	MailPasswordChanged MailKind = "password_changed"
 	// MailEmailChanged notifies the account's former address that it was replaced.
 	MailEmailChanged MailKind = "email_changed"
+	// MailSignInChanged notifies the owner that a second factor or a provider was added or removed.
+	MailSignInChanged MailKind = "sign_in_changed"
 )
 
 // Mail is one message to the owner of an account. Link, Text and HTML contain a secret: do not log or store them.

@@ -5,6 +5,7 @@ import "context"
 // Passwords changes the passwords of accounts. A new password ends the account's sessions, but not its API keys.
 type Passwords interface {
 	// ChangePassword lets the account's owner replace the password. It ends all sessions of the account and returns a new session.
+	// An account with a second factor or without a password needs its owner's recent sign-in (PermissionDenied "recent_sign_in_required").
 	//
 	// Errors: PermissionDenied "wrong_password" for a wrong current password; Exhausted after too many wrong passwords, counted
 	// together with failed sign-ins; Invalid; NotFound.
@@ -14,7 +15,7 @@ type Passwords interface {
 	// of two ways:
 	//   - With Module.Grant, the calling module can change any account. It must check that the user may do this, for example by
 	//     rejecting API keys.
-	//   - With Module.Allow, the calling module can change only the signed-in user's own account.
+	//   - With Module.Allow, the calling module can change only the signed-in user's own account, after a recent sign-in.
 	//
 	// Errors: PermissionDenied, Invalid, NotFound.
 	//holon:callers=none
@@ -24,7 +25,7 @@ type Passwords interface {
 // ChangePasswordRequest replaces the password of the account with this ID.
 type ChangePasswordRequest struct {
 	ID string `json:"id"`
-	// Current is the password that the account has now, and Password is the new one.
+	// Current is the password that the account has now, if any, and Password is the new one.
 	Current  string `json:"current"`
 	Password string `json:"password"`
 	// Client is the client's IP address, or "" if it is not known. Wrong passwords are limited for each client.

@@ -31,7 +31,9 @@ type Sessions interface {
 	EndSessions(ctx context.Context, r EndSessionsRequest) (EndSessionsReply, error)
 
 	// IssueSession opens a session without a password, for a module that has identified the user in its own way. The program must
-	// grant the method to that module. Errors: NotFound; PermissionDenied "account_suspended".
+	// grant the method to that module. That is one factor, like a password.
+	//
+	// Errors: NotFound; PermissionDenied "account_suspended"; Unauthenticated if the account needs a second factor, as for Login.
 	//holon:idempotent callers=none
 	IssueSession(ctx context.Context, r IssueSessionRequest) (Session, error)
 }

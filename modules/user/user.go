@@ -35,6 +35,9 @@ type User struct {
 	PendingEmail string `json:"pending_email,omitempty"`
 	// Suspended is true while an admin or an operator has suspended the account; see Support.
 	Suspended bool `json:"suspended,omitempty"`
+	// HasSecondFactor is true if each sign-in needs a second factor. HasNoPassword is true if no password signs in to the account.
+	HasSecondFactor bool `json:"has_second_factor,omitempty"`
+	HasNoPassword   bool `json:"has_no_password,omitempty"`
 	// MailLimited is set only in the reply of Register. It is true if a rate limit has prevented the mail with the verification link.
 	MailLimited bool `json:"mail_limited,omitempty"`
 }
@@ -66,6 +69,8 @@ type Service interface {
 	//   - PermissionDenied "email_not_verified" if the password is correct but the address is not verified. This applies only if the
 	//     setting user.mail.verify is "require".
 	//   - PermissionDenied "account_suspended" if the password is correct but the account is suspended.
+	//   - Unauthenticated "second_factor_required" or "second_factor_setup_required" if the password is correct but not enough. The
+	//     error's detail "sign_in_token" lets the client take the second step.
 	//holon:idempotent
 	Login(ctx context.Context, r LoginRequest) (Session, error)
 
@@ -82,6 +87,7 @@ type Service interface {
 	//
 	// Errors:
 	//   - PermissionDenied, NotFound and Invalid.
+	//   - PermissionDenied "recent_sign_in_required" for a new address, unless the caller has just signed in; see CurrentPassword.
 	//   - Conflict "email_taken" if another account has the address. After too many such conflicts, the error is Exhausted.
 	//   - Exhausted "too_many_mails" if a rate limit prevents the mail to a pending address.
 	//   - PreconditionFailed if IfVersion is given and is not the profile's version.
@@ -89,7 +95,8 @@ type Service interface {
 	Update(ctx context.Context, r UpdateRequest) (User, error)
 
 	// Delete removes an account with its sessions, API keys and order totals, for its owner or an admin. Errors: PermissionDenied,
-	// NotFound, PreconditionFailed; Conflict "last_owner" if an organisation of the org module has no other owner.
+	// with "recent_sign_in_required" unless the caller has just signed in; NotFound; PreconditionFailed; Conflict "last_owner" if an
+	// organisation of the org module has no other owner.
 	Delete(ctx context.Context, r DeleteRequest) (DeleteReply, error)
 
 	// List returns accounts to an admin, sorted by ID: the oldest come first, apart from imported IDs.
@@ -144,6 +151,9 @@ type LoginRequest struct {
 	// DeviceToken is the Session.DeviceToken of the client's last sign-in, if any. It may hold up to four tokens, separated by spaces, as
 	// web.DeviceTokenOf returns them. Tokens that are not valid for the account are ignored.
 	DeviceToken string `json:"device_token,omitempty"`
+	// Replaces is the refresh token that the client has had until now, as web.RefreshTokenOf returns it. Its session ends if it is one of
+	// the same account.
+	Replaces string `json:"replaces,omitempty"`
 }
 
 // Session holds the tokens of a sign-in. ExpiresIn is how long the access token is valid, in seconds.
@@ -189,8 +199,7 @@ type UpdateRequest struct {
 	Name      *string `json:"name,omitempty"`
 	Email     *string `json:"email,omitempty"`
 	IfVersion int64   `json:"if_version,omitempty"`
-	// CurrentPassword is optional. It proves that the owner, and not a thief with a stolen token, is changing Email. Without that
-	// proof, the new address gets no password reset link until the owner has signed in with it.
+	// CurrentPassword is optional. For a change of Email, it takes the place of a recent sign-in, unless the account has a second factor.
 	CurrentPassword string `json:"current_password,omitempty"`
 	// Client is the client's IP address, or "" if it is not known. Wrong passwords are limited for each client.
 	Client string `json:"client,omitempty"`

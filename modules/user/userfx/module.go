@@ -40,6 +40,7 @@ func With(o Options) modules.Module {
 		func(c *core.Core, l *links.Service) (contractImplementation, *core.OrderTotals) {
 			return contractImplementation{c, l}, c.OrderTotals
 		},
+		func(c *core.Core) (*core.SignIns, *core.Tickets) { return c.SignIns, c.Tickets },
 		modules.About("accounts, sign-in, API keys and the keys of access tokens"),
 		modules.Settings(defaultSettings),
 		roles.Declare(append([]string{contract.RoleAdmin}, o.Roles...)),

@@ -28,12 +28,15 @@ type Settings struct {
 
 	SignUpClosed configs.AutoBool `yaml:"sign_up_closed" help:"let only admins, and modules with a Grant, create accounts; auto closes POST /users if the gateway has issuers, Identify or an Authenticator"`
 
+	RequireSecondFactor bool          `yaml:"require_second_factor" help:"make each user set up a second factor at the next sign-in; sessions without one end at their next refresh"`
+	RecentSignIn        time.Duration `yaml:"recent_sign_in" help:"how long after a sign-in a user may change the address or a factor, or delete the account; 1m to 1h"`
+
 	Mail MailSettings `yaml:"mail"`
 }
 
 func defaultSettings() *Settings {
 	return &Settings{TokenTTL: time.Hour, SessionTTL: core.DefaultSessionTTL, SessionIdle: core.DefaultSessionIdle, KeyLead: time.Minute, Guesses: 10,
-		Mail: MailSettings{}.withDefaults()}
+		RecentSignIn: core.DefaultRecentSignIn, Mail: MailSettings{}.withDefaults()}
 }
 
 // Validate returns an error for each setting that is out of range or inconsistent.
@@ -43,6 +46,7 @@ func (s *Settings) Validate() error {
 		configs.Between("token_ttl", s.TokenTTL, time.Minute, core.MaxTokenTTL),
 		configs.Between("session_ttl", cmp.Or(s.SessionTTL, core.DefaultSessionTTL), s.TokenTTL, year),
 		configs.Between("session_idle", cmp.Or(s.SessionIdle, core.DefaultSessionIdle), s.TokenTTL, year),
+		configs.Between("recent_sign_in", cmp.Or(s.RecentSignIn, core.DefaultRecentSignIn), time.Minute, time.Hour),
 		configs.Between("key_lead", s.KeyLead, 45*time.Second, 24*time.Hour),
 		configs.Between("hashes", s.Hashes, 0, 1024),
 		configs.Between("guesses", s.Guesses, 0, 1000),
@@ -55,10 +59,11 @@ func (s *Settings) Validate() error {
 func (s *Settings) coreSettings() core.Settings {
 	return core.Settings{
 		TokenTTL: s.TokenTTL, SessionTTL: s.SessionTTL, SessionIdle: s.SessionIdle, KeyLead: s.KeyLead, MaxWrongAttempts: s.Guesses,
-		MaxConcurrentHashes: cmp.Or(s.Hashes, runtime.GOMAXPROCS(0)), MaxWrongAttemptsPerIP: s.GuessesPerIP,
+		MaxConcurrentHashes: cmp.Or(s.Hashes, runtime.GOMAXPROCS(0)), MaxWrongAttemptsPerIP: s.GuessesPerIP, RecentSignIn: s.RecentSignIn,
 		AccountPolicy: core.AccountPolicy{
 			SignUpClosed: s.SignUpClosed == configs.True, SignUpOpened: s.SignUpClosed == configs.False,
 			VerifyNewEmail: s.Mail.withDefaults().Verify != verifyOptional, RequireVerified: s.Mail.Verify == verifyRequire,
+			RequireSecondFactor: s.RequireSecondFactor,
 		},
 	}
 }

@@ -46,7 +46,8 @@ func (r accessRoutes[P]) register(a *web.API) {
 		About:  aboutCallers + "The account's access and refresh tokens stop working within 5 seconds.",
 		Status: http.StatusNoContent, Yields: true, Codes: endCodes}, r.endAllSessions)
 	web.Add(a, web.Route{Method: http.MethodPut, Path: "/users/{id}/password", ID: "change-password", Summary: "Change the password",
-		About:       "For the account's owner. API keys are not accepted. Ends all sessions, and returns the tokens of a new one.",
+		About: "For the account's owner. API keys are not accepted. Ends all sessions, and returns the tokens of a new one. " +
+			"An account with a second factor or without a password needs a recent sign-in.",
 		NeedsClient: true, Yields: true,
 		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Exhausted, status.StorageFull}}, r.changePassword)
 	web.Add(a, web.Route{Method: http.MethodPut, Path: "/users/{id}/roles", ID: "set-roles", Summary: "Set the roles of an account",
@@ -159,7 +160,7 @@ func (r accessRoutes[P]) endAllSessions(ctx context.Context, in *AccountIDQueryP
 type changeAccountPasswordIn struct {
 	IDPathParam
 	Body struct {
-		Current  string `json:"current_password" minLength:"1" maxLength:"1024" example:"correct horse"`
+		Current  string `json:"current_password,omitempty" minLength:"1" maxLength:"1024" example:"correct horse" doc:"Required if the account has a password."`
 		Password string `json:"password" minLength:"8" maxLength:"128" example:"battery staple"`
 	}
 }

@@ -32,7 +32,9 @@ func (r *accountRoutes[P]) login(ctx context.Context, in *loginIn) (*loginOut, e
 	if err != nil {
 		return nil, err
 	}
-	s, err := r.service.Login(ctx, user.LoginRequest{Email: in.Body.Email, Password: in.Body.Password, Client: clientIP(ctx), DeviceToken: deviceToken})
+	s, err := r.service.Login(ctx, user.LoginRequest{
+		Email: in.Body.Email, Password: in.Body.Password, Client: clientIP(ctx), DeviceToken: deviceToken, Replaces: web.RefreshTokenOf(ctx),
+	})
 	return tokenResponse(ctx, s, err)
 }
 

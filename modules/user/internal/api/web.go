@@ -50,7 +50,7 @@ func addRoutes[P any](a *web.API, c Clients, aboutETag string, toProfile func(us
 		About:  "For an API key, returns the key's owner. A user without an account, as from another issuer, gets 404.",
 		Yields: true, Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.getCurrent)
 	web.Add(a, web.Route{Method: http.MethodPatch, Path: "/users/{id}", ID: "update-user", Summary: "Change a profile",
-		About: "For the account's owner and admins. Fields that you omit keep their values.",
+		About: "For the account's owner and admins. Fields that you omit keep their values. A new address needs a recent sign-in.",
 		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Conflict, status.PreconditionFailed,
 			status.Exhausted, status.StorageFull}, NeedsClient: true}, r.update)
 	deleteCodes := []status.Code{status.PermissionDenied, status.NotFound, status.PreconditionFailed, status.StorageFull}
@@ -58,11 +58,12 @@ func addRoutes[P any](a *web.API, c Clients, aboutETag string, toProfile func(us
 		deleteCodes = append(deleteCodes, status.Conflict)
 	}
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/users/{id}", ID: "delete-user", Summary: "Delete an account",
-		About: "For the account's owner and admins.", Status: http.StatusNoContent, Codes: deleteCodes}, r.delete)
+		About: "For the account's owner and admins, after a recent sign-in.", Status: http.StatusNoContent, Codes: deleteCodes}, r.delete)
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions", ID: "sign-in", Summary: "Sign in",
 		About: "Returns an access token for the Authorization header of other requests, and a refresh token to renew it. " +
 			"Keep the response's header Device-Token, and send it with the next sign-in: strangers' wrong passwords then cannot lock you out. " +
-			"A browser does that with a cookie.",
+			"A browser does that with a cookie. " +
+			"If the account needs a second factor, the response is 401, and its details have the sign_in_token for that step.",
 		Access: web.Public, Status: http.StatusCreated, NeedsClient: true, AdmitsDevices: true,
 		Codes: []status.Code{status.Unauthenticated, status.PermissionDenied, status.Exhausted}}, r.login)
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/.well-known/jwks.json", ID: "get-keys",
@@ -92,6 +93,8 @@ type profile struct {
 	Pending     string    `json:"pending_email,omitempty" doc:"A new address, which replaces email once it is verified."`
 	MailLimited bool      `json:"mail_limited,omitempty" doc:"Set at sign-up if a rate limit blocked the mail. Request a link later."`
 	Suspended   bool      `json:"suspended,omitempty" doc:"Absent unless the account is suspended."`
+	HasFactor   bool      `json:"has_second_factor,omitempty" doc:"Absent unless a sign-in needs a second factor."`
+	NoPassword  bool      `json:"has_no_password,omitempty" doc:"Absent for an account with a password."`
 	Roles       []string  `json:"roles,omitempty" doc:"Absent for an account without roles."`
 	CreatedAt   time.Time `json:"created_at"`
 	UpdatedAt   time.Time `json:"updated_at"`
@@ -99,7 +102,7 @@ type profile struct {
 
 func toProfile(u user.User) profile {
 	return profile{ID: u.ID, Name: u.Name, Email: u.Email, Verified: u.EmailVerified, Roles: u.Roles, CreatedAt: u.CreatedAt, UpdatedAt: u.UpdatedAt,
-		Pending: u.PendingEmail, MailLimited: u.MailLimited, Suspended: u.Suspended}
+		Pending: u.PendingEmail, MailLimited: u.MailLimited, Suspended: u.Suspended, HasFactor: u.HasSecondFactor, NoPassword: u.HasNoPassword}
 }
 
 // clientIP returns the client's IP address, or "" if it is not known.
@@ -170,7 +173,7 @@ type updateIn struct {
 	Body struct {
 		Name    *string `json:"name,omitempty" minLength:"1" maxLength:"200"`
 		Email   *string `json:"email,omitempty" format:"email" maxLength:"254" doc:"If the service verifies addresses, a new address becomes pending_email. Send the current one to cancel."`
-		Current string  `json:"current_password,omitempty" maxLength:"1024" doc:"Send it with a new address. Without it, that address gets no reset link until the next sign-in."`
+		Current string  `json:"current_password,omitempty" maxLength:"1024" doc:"Stands in for a recent sign-in, unless the account has a second factor."`
 	}
 }
 

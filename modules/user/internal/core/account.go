@@ -11,8 +11,11 @@ import (
 // Account is a user as the module stores it. It contains the password hash and never leaves the module: callers get a user.User.
 type Account struct {
 	ID, Name, Email string
-	PasswordHash    string
-	Admin           bool
+	// PasswordHash is empty for an account without a password.
+	PasswordHash string
+	// Factors lists the kinds of the account's second factors, sorted.
+	Factors []string
+	Admin   bool
 	// Roles lists which of the program's own roles the account has, sorted. The admin role is not listed: the field Admin holds it.
 	Roles     []string
 	Version   int64
@@ -23,7 +26,7 @@ type Account struct {
 	// EmailVerified is true if the user has opened a link that was mailed to the address, or if an operator has marked the address
 	// verified.
 	//
-	// EmailUnconfirmed is true if the address was changed without entering the password. Such an address gets no password reset link.
+	// EmailUnconfirmed is true if someone else than the owner may have set the address, such as an admin. It gets no password reset link.
 	// Signing in with the address clears the flag.
 	EmailVerified, EmailUnconfirmed bool
 	// Pending is zero unless a new address waits for its link to be used.
@@ -34,7 +37,7 @@ type Account struct {
 }
 
 // PendingEmail is an address that replaces the account's address when the link that was mailed to it is used. IsConfirmed is true if
-// the user has entered the password for the change.
+// the owner has made the change.
 type PendingEmail struct {
 	Email       string
 	IsConfirmed bool
@@ -45,7 +48,7 @@ func (a Account) Profile() user.User {
 	u := user.User{
 		ID: a.ID, Name: a.Name, Email: a.Email, CreatedAt: a.CreatedAt, UpdatedAt: a.UpdatedAt, Version: a.Version,
 		EmailVerified: a.EmailVerified, Roles: a.allRoles(), OrderTotals: make(map[string]int64, len(a.Orders)),
-		PendingEmail: a.Pending.Email, Suspended: a.Suspended,
+		PendingEmail: a.Pending.Email, Suspended: a.Suspended, HasSecondFactor: a.HasSecondFactor(), HasNoPassword: a.PasswordHash == "",
 	}
 	for _, s := range a.Orders {
 		u.OrderCount += s.Orders
@@ -53,6 +56,12 @@ func (a Account) Profile() user.User {
 	}
 	return u
 }
+
+// HasSecondFactor reports whether a sign-in to the account needs a second factor.
+func (a Account) HasSecondFactor() bool { return len(a.Factors) > 0 }
+
+// isPasswordEnough reports whether the password alone signs in to the account.
+func (a Account) isPasswordEnough() bool { return a.PasswordHash != "" && !a.HasSecondFactor() }
 
 // allRoles returns the admin role, if the account has it, followed by the program's own roles.
 func (a Account) allRoles() []string {
@@ -72,8 +81,8 @@ func (a Account) checkPasswordUnchanged(current Account) error {
 	return nil
 }
 
-// setEmail gives the account an address that is not verified, and cancels a pending address. isConfirmed is true if the user has entered
-// the password for this change. Otherwise the address gets no password reset link. Another spelling of the current address keeps that
+// setEmail gives the account an address that is not verified, and cancels a pending address. isConfirmed is true if the owner has made
+// this change. Otherwise the address gets no password reset link. Another spelling of the current address keeps that
 // address's state.
 func (a *Account) setEmail(email string, isConfirmed bool) {
 	if !IsSameMailbox(email, a.Email) {

@@ -30,45 +30,58 @@ type Accounts struct {
 
 // Register creates an account.
 func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user.User, error) {
-	isClosed := a.policy.SignUpClosed || (req.ClosedByDefault && !a.policy.SignUpOpened)
-	if isClosed && !contract.PrincipalOf(ctx).Admin() {
-		return user.User{}, status.New(status.PermissionDenied, "sign_up_closed", "this service does not let users create accounts").
-			With(status.DetailHint, "ask an admin to create the account; the operator can open the sign-up with user.sign_up_closed: false")
-	}
-	email, err := normalizeNewEmail(req.Email)
-	if err := cmp.Or(validateName(req.Name, user.MaxName), err, validatePassword(req.Password)); err != nil {
+	account, err := a.newAccount(ctx, req.Name, req.Email, req.ClosedByDefault)
+	if err := cmp.Or(err, validatePassword(req.Password)); err != nil {
 		return user.User{}, err
 	}
-	// Rate limit the error "email_taken", because it reveals that an address has an account. The error counts as a wrong password of
-	// this client.
-	attempt, err := a.attempts.beginAttempt(ctx, "", req.Client)
-	if err != nil {
-		return user.User{}, err
-	}
-	// Hashing takes longer than all other steps together, so it happens before the transaction.
-	hash, err := a.hasher.hash(ctx, req.Password, semaphoreRequester{names: []string{"client " + ClientNetwork(req.Client)}})
-	if err != nil {
-		return user.User{}, err
-	}
-	// Check the client's rate limit again, because other requests may have used it up during the hashing. This check must come before
-	// the insert: a rejection afterwards would reveal that the address is taken.
+	// A client that is over its limit gets no hash. insert checks again, because other requests may use the limit up during the hashing.
 	if _, err := a.attempts.beginAttempt(ctx, "", req.Client); err != nil {
 		return user.User{}, err
 	}
-	now := a.now()
-	account := Account{
-		ID: uuid.NewV7().String(), Name: req.Name, Email: email, PasswordHash: hash, Version: 1, CreatedAt: now, UpdatedAt: now,
+	// Hashing takes longer than all other steps together, so it happens before the transaction.
+	account.PasswordHash, err = a.hasher.hash(ctx, req.Password, semaphoreRequester{names: []string{"client " + ClientNetwork(req.Client)}})
+	if err != nil {
+		return user.User{}, err
 	}
-	var mailLimited bool
+	mailLimited, err := a.insert(ctx, account, req.Client, func(context.Context, Account) error { return nil })
+	profile, err := profileOrError(account, err)
+	profile.MailLimited = mailLimited && err == nil
+	return profile, err
+}
+
+// newAccount checks a sign-up, and returns its account, which has no password and is not stored yet.
+func (a *Accounts) newAccount(ctx context.Context, name, email string, closedByDefault bool) (Account, error) {
+	if a.policy.IsSignUpClosed(closedByDefault) && !contract.PrincipalOf(ctx).Admin() {
+		return Account{}, status.New(status.PermissionDenied, "sign_up_closed", "this service does not let users create accounts").
+			With(status.DetailHint, "ask an admin to create the account; the operator can open the sign-up with user.sign_up_closed: false")
+	}
+	email, err := normalizeNewEmail(email)
+	now := a.now()
+	account := Account{ID: uuid.NewV7().String(), Name: name, Email: email, Version: 1, CreatedAt: now, UpdatedAt: now}
+	return account, cmp.Or(validateName(name, user.MaxName), err)
+}
+
+// insert stores a new account, and calls also in the same transaction. mailLimited is true if a limit has prevented the verification mail.
+func (a *Accounts) insert(ctx context.Context, account Account, client string, also func(context.Context, Account) error,
+) (mailLimited bool, err error) {
+	// The error "email_taken" reveals that an address has an account, so it counts as a wrong password of this client. The limit is
+	// checked before the insert: a rejection afterwards would reveal the same.
+	attempt, err := a.attempts.beginAttempt(ctx, "", client)
+	if err != nil {
+		return false, err
+	}
 	err = a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
-		if err := checkEmailFree(ctx, db.Accounts, email, ""); err != nil {
+		if err := checkEmailFree(ctx, db.Accounts, account.Email, ""); err != nil {
 			return err
 		}
 		if err := db.Accounts.Insert(ctx, account); err != nil {
 			return err
 		}
+		if err := also(ctx, account); err != nil {
+			return err
+		}
 		// If the user cannot sign in without the mail, a limit on mails refuses the sign-up. Otherwise the reply reports the limit.
-		err := a.mails.AccountRegistered(ctx, account, req.Client)
+		err := a.mails.AccountRegistered(ctx, account, client)
 		mailLimited = errors.Is(err, ErrTooManyMails) && !a.policy.RequireVerified
 		if err != nil && !mailLimited {
 			return err
@@ -78,9 +91,7 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 	if errors.Is(err, ErrEmailTaken) {
 		err = cmp.Or(attempt.recordResult(ctx, false), err)
 	}
-	profile, err := profileOrError(account, err)
-	profile.MailLimited = mailLimited && err == nil
-	return profile, err
+	return mailLimited, err
 }
 
 // Get returns an account to its owner or to an admin.
@@ -189,8 +200,8 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 			after.Name = *req.Name
 		}
 		if req.Email != nil {
-			isConfirmed := authenticated != nil && authenticated.PasswordHash == before.PasswordHash
-			if err := a.changeEmail(ctx, db, &after, req, isConfirmed); err != nil {
+			knowsPassword := authenticated != nil && authenticated.PasswordHash == before.PasswordHash
+			if err := a.changeEmail(ctx, db, &after, req, knowsPassword); err != nil {
 				return err
 			}
 		}
@@ -203,9 +214,17 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 }
 
 // changeEmail applies the address of an update to the account, without saving the account. If new addresses are
-// verified, the address only becomes pending.
-func (a *Accounts) changeEmail(ctx context.Context, db AccountTables, account *Account, req user.UpdateRequest, isConfirmed bool) (err error) {
+// verified, the address only becomes pending. Another mailbox needs a recent sign-in, or the password if that is all a sign-in needs.
+func (a *Accounts) changeEmail(ctx context.Context, db AccountTables, account *Account, req user.UpdateRequest, knowsPassword bool) (err error) {
 	email := *req.Email
+	isConfirmed := knowsPassword && account.isPasswordEnough()
+	if !isConfirmed {
+		err := a.sessions.requireRecentSignIn(ctx, *account)
+		if err != nil && !IsSameMailbox(email, account.Email) {
+			return err
+		}
+		isConfirmed = err == nil && contract.PrincipalOf(ctx).Subject == account.ID
+	}
 	if email != account.Email { // an older account may keep an address that a new account could not get
 		if email, err = normalizeNewEmail(email); err != nil {
 			return err
@@ -248,6 +267,9 @@ func (a *Accounts) Delete(ctx context.Context, req user.DeleteRequest) (user.Del
 	if err := requireSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.DeleteReply{}, err
 	}
+	if err := a.checkDeletion(ctx, req); err != nil { // before the org module stops counting the account as an owner
+		return user.DeleteReply{}, ToStatusError(err)
+	}
 	if a.owners != nil {
 		if _, err := a.owners.PrepareAccountDeletion(ctx, org.AccountRef{User: req.ID}); err != nil {
 			return user.DeleteReply{}, err
@@ -270,6 +292,14 @@ func (a *Accounts) Delete(ctx context.Context, req user.DeleteRequest) (user.Del
 		return a.publisher.Publish(ctx, user.WasDeleted.Fact(user.Changed{ID: req.ID, Version: last.Version + 1, At: a.now()}))
 	})
 	return user.DeleteReply{}, ToStatusError(err)
+}
+
+// checkDeletion fails unless the account can be deleted, and the caller has signed in recently.
+func (a *Accounts) checkDeletion(ctx context.Context, req user.DeleteRequest) error {
+	return a.store.View(ctx, func(ctx context.Context, db AccountTables) error {
+		account, err := readAccountToChange(ctx, db.Accounts, req.ID, req.IfVersion)
+		return cmp.Or(err, a.sessions.requireRecentSignIn(ctx, account))
+	})
 }
 
 // CurrentState returns one event for each of the given accounts, with the account's current version. It leaves out IDs that do not

@@ -12,11 +12,11 @@ import (
 //
 // An address has two separate properties:
 //   - It is verified when a link that was sent to it has been opened.
-//   - It is confirmed when a user who knows the password has entered it.
+//   - It is confirmed when the owner has entered it.
 //
-// Only a confirmed address gets a reset link. Otherwise a thief with a stolen access token could change the address and take over the
-// account. An address that was set without the password becomes confirmed when the owner signs in with it. The cost is that a user who
-// forgets the password before then needs an operator.
+// Only a confirmed address gets a reset link. Otherwise an admin could change the address and take over the account. An address that
+// someone else has set becomes confirmed when the owner signs in with it. The cost is that a user who forgets the password before then
+// needs an operator.
 type AddressVerifier struct {
 	store     Store[AccountTables]
 	accounts  *Accounts
@@ -44,7 +44,7 @@ func (a *AddressVerifier) ByEmail(ctx context.Context, email string) (Account, e
 // because the user has opened a link that was sent there.
 func (a *AddressVerifier) ResetPassword(ctx context.Context, account Account, hash string) (user.User, error) {
 	return a.saveWithVerifiedEmail(ctx, account, func(ctx context.Context, db AccountTables, account *Account) error {
-		return a.passwords.replacePassword(ctx, db, account, hash, "")
+		return a.passwords.resetPassword(ctx, db, account, hash)
 	})
 }
 

@@ -30,6 +30,9 @@ type Core struct {
 	// count and totals from the order module's events.
 	Addresses   *AddressVerifier
 	OrderTotals *OrderTotals
+	// SignIns and Tickets serve the sign-ins with factors and providers.
+	SignIns *SignIns
+	Tickets *Tickets
 }
 
 // Settings configure the parts of the module. Package userfx fills them from the configuration and the program's options.
@@ -46,6 +49,8 @@ type Settings struct {
 	MaxWrongAttemptsPerIP int
 	// SessionTTL is how long a session lasts after the sign-in, and SessionIdle how long after the last refresh. 0 means the default.
 	SessionTTL, SessionIdle time.Duration
+	// RecentSignIn is how long a sign-in counts as recent. 0 means the default.
+	RecentSignIn time.Duration
 	// Roles are the custom roles that the program defines, such as "editor".
 	Roles []string
 	AccountPolicy
@@ -59,7 +64,7 @@ type Settings struct {
 	HasReplicas bool
 }
 
-// AccountPolicy says who may create an account, and when an email address counts.
+// AccountPolicy says who may create an account, when an email address counts, and what a sign-in needs.
 type AccountPolicy struct {
 	// SignUpClosed lets only admins and permitted modules create accounts.
 	SignUpClosed bool
@@ -69,6 +74,13 @@ type AccountPolicy struct {
 	VerifyNewEmail bool
 	// RequireVerified rejects a sign-in while the account's address is not verified.
 	RequireVerified bool
+	// RequireSecondFactor gives no session to an account without a second factor.
+	RequireSecondFactor bool
+}
+
+// IsSignUpClosed reports whether only admins may create accounts. closedByDefault is as in user.RegisterRequest.
+func (p AccountPolicy) IsSignUpClosed(closedByDefault bool) bool {
+	return p.SignUpClosed || closedByDefault && !p.SignUpOpened
 }
 
 // Publisher publishes the module's events. The module's outbox implements it.
@@ -90,6 +102,7 @@ type MailQueue interface {
 	EmailChangeRequested(ctx context.Context, a Account, client string) error
 	EmailChanged(ctx context.Context, a Account, former string) error
 	PasswordChanged(ctx context.Context, a Account) error
+	SignInChanged(ctx context.Context, a Account) error
 	AccountRemoved(ctx context.Context, id string) error
 }
 
@@ -108,10 +121,11 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 	devices := &Devices{store: stores.Accounts, now: now}
 	auth := &passwordAuthenticator{store: stores.Accounts, hasher: hasher, attempts: attempts, devices: devices}
 	revocations := &Revocations{store: stores.Revocations, now: now}
+	tickets := &Tickets{store: stores.Accounts, devices: devices, now: now}
 	sessions := &Sessions{
 		store: stores.Accounts, auth: auth, revocations: revocations, now: now, log: cmp.Or(s.Log, slog.New(slog.DiscardHandler)),
 		ttl: cmp.Or(s.SessionTTL, DefaultSessionTTL), idleTTL: cmp.Or(s.SessionIdle, DefaultSessionIdle),
-		tokenTTL: s.TokenTTL, requireVerified: s.RequireVerified,
+		tokenTTL: s.TokenTTL, recentSignIn: cmp.Or(s.RecentSignIn, DefaultRecentSignIn), policy: s.AccountPolicy, tickets: tickets,
 	}
 	passwords := &Passwords{store: stores.Accounts, auth: auth, hasher: hasher, attempts: attempts, sessions: sessions, mails: s.MailQueue}
 	accounts := &Accounts{
@@ -127,6 +141,8 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 		SigningKeys: &SigningKeys{store: stores.SigningKeys, now: now, leadTime: s.KeyLead, tokenTTL: s.TokenTTL},
 		Addresses:   &AddressVerifier{store: stores.Accounts, accounts: accounts, passwords: passwords, publisher: publisher, now: now},
 		OrderTotals: &OrderTotals{store: stores.Orders},
+		SignIns:     &SignIns{store: stores.Accounts, accounts: accounts, sessions: sessions, passwords: passwords, mails: s.MailQueue},
+		Tickets:     tickets,
 	}, nil
 }
 

@@ -12,8 +12,8 @@
 //   - [SigningKeys] rotates the keys that sign access tokens.
 //   - [Revocations] lists the tokens that have ended early, for gateways.
 //
-// [OrderTotals] handles the order module's events, and [AddressVerifier] serves the links that are sent by mail. [New] connects all
-// parts.
+// [OrderTotals] handles the order module's events, and [AddressVerifier] serves the links that are sent by mail. [SignIns] and [Tickets]
+// serve the packages factors and providers. [New] connects all parts.
 //
 // Each part reaches the database through a [Store] for its group of tables (store.go). When one transaction spans several parts, the
 // part that begins it passes the tables on to the others.

@@ -91,4 +91,5 @@ func (noMails) AccountRegistered(context.Context, core.Account, string) error   
 func (noMails) EmailChangeRequested(context.Context, core.Account, string) error { return nil }
 func (noMails) EmailChanged(context.Context, core.Account, string) error         { return nil }
 func (noMails) PasswordChanged(context.Context, core.Account) error              { return nil }
+func (noMails) SignInChanged(context.Context, core.Account) error                { return nil }
 func (noMails) AccountRemoved(context.Context, string) error                     { return nil }

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"holon/modules/user"
+	"holon/transport/contract"
 )
 
 // Passwords replaces the passwords of accounts. A new password ends the account's sessions.
@@ -15,14 +16,16 @@ type Passwords struct {
 	attempts *wrongPasswordLimiter
 	sessions *Sessions
 	mails    MailQueue
+	// onReset may be nil; see SignIns.OnPasswordReset.
+	onReset func(context.Context, Account) error
 }
 
-// ChangePassword replaces the password for a user who knows the current one. It ends all sessions and opens a new one.
+// ChangePassword replaces the password for a user who knows the current one, or sets the first. It ends all sessions and opens a new one.
 func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordRequest) (user.Session, error) {
 	if err := cmp.Or(requireSelfOrModule(ctx, req.ID), validatePassword(req.Password)); err != nil {
 		return user.Session{}, err
 	}
-	verified, err := p.auth.verifyByID(ctx, req.ID, user.LoginRequest{Password: req.Current, Client: req.Client, DeviceToken: req.DeviceToken})
+	verified, err := p.verifyOwner(ctx, req)
 	if err != nil {
 		return user.Session{}, ToStatusError(err)
 	}
@@ -30,7 +33,7 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 	if err != nil {
 		return user.Session{}, err
 	}
-	var pending unsignedToken
+	var pending *unsignedToken
 	err = p.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
 		account, err := db.Accounts.ByID(ctx, req.ID)
 		if err != nil {
@@ -39,13 +42,12 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 		if err := verified.checkPasswordUnchanged(account); err != nil {
 			return err
 		}
-		if err := p.replacePassword(ctx, db, &account, hash, ""); err != nil {
+		if err := p.savePassword(ctx, db, &account, hash); err != nil {
 			return err
 		}
-		if pending, err = p.sessions.prepareAccessToken(ctx, db, account.ID); err != nil {
-			return err
-		}
-		return p.sessions.openSession(ctx, db, &pending, req.Client)
+		in := SignIn{Client: req.Client, HasSecondFactor: contract.PrincipalOf(ctx).HasSecondFactor}
+		pending, err = p.sessions.replaceAllSessions(ctx, db, account.ID, in)
+		return err
 	})
 	if err != nil {
 		return user.Session{}, ToStatusError(err)
@@ -58,13 +60,38 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 	return session, nil
 }
 
-// SetPassword replaces the password without checking the current one. The caller must be the account's signed-in owner, or a module
-// that the program has permitted with Module.Grant.
+// verifyOwner checks the proof for a change of the password. The change opens a session, so it needs all that a sign-in would: for an
+// account with a second factor or without a password, that is the owner's own recent sign-in.
+func (p *Passwords) verifyOwner(ctx context.Context, req user.ChangePasswordRequest) (verifiedAccount, error) {
+	account, err := readAccount(ctx, p.store.View, AccountReader.ByID, req.ID)
+	if err != nil {
+		return verifiedAccount{}, err
+	}
+	if !account.isPasswordEnough() && (contract.PrincipalOf(ctx).Subject != req.ID || p.sessions.requireRecentSignIn(ctx, account) != nil) {
+		return verifiedAccount{}, errNotRecent
+	}
+	if account.PasswordHash == "" {
+		device, err := p.auth.devices.identify(ctx, account.Email, req.DeviceToken)
+		return verifiedAccount{account, device}, err
+	}
+	return p.auth.verifyByID(ctx, req.ID, user.LoginRequest{Password: req.Current, Client: req.Client, DeviceToken: req.DeviceToken})
+}
+
+// SetPassword replaces the password without checking the current one. The caller must be the account's owner after a recent sign-in, or
+// a module that the program has permitted with Module.Grant.
 func (p *Passwords) SetPassword(ctx context.Context, req user.SetPasswordRequest) (user.User, error) {
 	if err := requireSelfOrModule(ctx, req.ID); err != nil {
 		return user.User{}, err
 	}
-	return p.setPassword(ctx, req)
+	return p.setPassword(ctx, req.ID, req.Password, func(ctx context.Context, db AccountTables, account *Account, hash string) error {
+		if err := p.sessions.requireRecentSignIn(ctx, *account); err != nil {
+			return err
+		}
+		if err := p.savePassword(ctx, db, account, hash); err != nil {
+			return err
+		}
+		return p.sessions.endAllSessions(ctx, db, account.ID, req.Keep)
+	})
 }
 
 // AssignPassword lets an operator replace the password of the account with the given email address. It does not check the caller's
@@ -74,20 +101,23 @@ func (p *Passwords) AssignPassword(ctx context.Context, req user.AssignPasswordR
 	if err != nil {
 		return user.User{}, ToStatusError(err)
 	}
-	return p.setPassword(ctx, user.SetPasswordRequest{ID: account.ID, Password: req.Password})
+	return p.setPassword(ctx, account.ID, req.Password, p.resetPassword)
 }
 
-func (p *Passwords) setPassword(ctx context.Context, req user.SetPasswordRequest) (user.User, error) {
-	hash, err := p.HashNewPassword(ctx, req.ID, req.Password)
+// passwordSaver stores a new password hash for an account that has been read in the same transaction.
+type passwordSaver func(ctx context.Context, db AccountTables, account *Account, hash string) error
+
+func (p *Passwords) setPassword(ctx context.Context, id, password string, save passwordSaver) (user.User, error) {
+	hash, err := p.HashNewPassword(ctx, id, password)
 	if err != nil {
 		return user.User{}, err
 	}
 	var account Account
 	err = p.store.Update(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		if account, err = db.Accounts.ByID(ctx, req.ID); err != nil {
+		if account, err = db.Accounts.ByID(ctx, id); err != nil {
 			return err
 		}
-		return p.replacePassword(ctx, db, &account, hash, req.Keep)
+		return save(ctx, db, &account, hash)
 	})
 	if err != nil {
 		return user.User{}, ToStatusError(err)
@@ -110,20 +140,29 @@ func (p *Passwords) ResetWrongPasswordLimit(ctx context.Context, email, client s
 	p.attempts.unlockAccount(ctx, email, normalizeIP(client))
 }
 
-// replacePassword saves an account with a new password hash, and ends the account's sessions. If keepSessionID is not empty, that
-// session stays open. The caller must have read the account in the same transaction.
+// resetPassword is the passwordSaver for an owner who has lost control of the account. It ends all sessions, and leaves the factors.
+func (p *Passwords) resetPassword(ctx context.Context, db AccountTables, account *Account, hash string) error {
+	if err := p.savePassword(ctx, db, account, hash); err != nil {
+		return err
+	}
+	if p.onReset != nil {
+		if err := p.onReset(ctx, *account); err != nil {
+			return err
+		}
+	}
+	return p.sessions.endAllSessions(ctx, db, account.ID, "")
+}
+
+// savePassword saves an account with a new password hash. The caller must end the account's sessions in the same transaction.
 //
 // API keys stay valid, because only an operator can have created them, and not a thief. The cost is that a stolen API key must be revoked
 // separately.
-func (p *Passwords) replacePassword(ctx context.Context, db AccountTables, account *Account, hash, keepSessionID string) error {
+func (p *Passwords) savePassword(ctx context.Context, db AccountTables, account *Account, hash string) error {
 	account.PasswordHash, account.Pending = hash, PendingEmail{} // a thief may have requested the pending address
 	if err := db.Accounts.Save(ctx, *account); err != nil {
 		return err
 	}
-	if err := p.mails.PasswordChanged(ctx, *account); err != nil {
-		return err
-	}
-	return p.sessions.endAllSessions(ctx, db, account.ID, keepSessionID)
+	return p.mails.PasswordChanged(ctx, *account)
 }
 
 // HasherUsage returns how many hashes are running or waiting, and how many may run at once.

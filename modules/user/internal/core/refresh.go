@@ -59,6 +59,9 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 			if pending, err = s.prepareAccessToken(ctx, db, session.UserID); err != nil {
 				return err
 			}
+			if !pending.account.HasSecondFactor() && s.policy.RequireSecondFactor {
+				return ErrNotFound // the session is older than the requirement
+			}
 			next, ok := s.rotateRefreshToken(&session, token, pending.issuedAt, req.Client)
 			if reused = !ok; reused {
 				return s.endSession(ctx, db, session)

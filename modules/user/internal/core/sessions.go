@@ -49,18 +49,20 @@ type SessionRows interface {
 	RemoveExpired(ctx context.Context, before time.Time) error
 }
 
-// Sessions signs users in and out, and issues their access and refresh tokens. Its methods for the sign-in are in signin.go, and
-// those for the refresh in refresh.go.
+// Sessions signs users in and out, and issues their access and refresh tokens. Its methods for the sign-in are in signin.go and
+// secondstep.go, and those for the refresh in refresh.go.
 type Sessions struct {
 	store       Store[AccountTables]
 	auth        *passwordAuthenticator
 	revocations *Revocations
+	tickets     *Tickets
 	log         *slog.Logger
 	now         func() time.Time
 	// ttl is how long a session lasts after the sign-in, and idleTTL how long after the last refresh. tokenTTL is the lifetime of an access token.
 	ttl, idleTTL, tokenTTL time.Duration
-	// requireVerified rejects a sign-in while the account's address is not verified.
-	requireVerified bool
+	// recentSignIn is how long a sign-in counts as recent.
+	recentSignIn time.Duration
+	policy       AccountPolicy
 }
 
 // ListSessions returns the sessions of an account to its owner or to an admin.

@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"crypto/hmac"
 	"errors"
 	"time"
 	"uuid"
@@ -13,6 +14,19 @@ import (
 	"holon/transport/status"
 )
 
+// SignIn is what a client has proven about an account.
+type SignIn struct {
+	AccountID string
+	// Token is the sign-in token that this sign-in completes and uses up. It is empty for a first step.
+	Token           string
+	HasSecondFactor bool
+	Client          string
+	// Replaces is as in user.LoginRequest.
+	Replaces string
+	// Check may be nil. It runs in the transaction that stores the session, and may write. Its error rolls everything back.
+	Check func(ctx context.Context, a Account) error
+}
+
 // Login opens a session for an email address and its password. An unknown address and a wrong password give the same error after the
 // same time, so that a caller cannot find out which addresses have an account. After too many wrong attempts, the caller has to wait.
 func (s *Sessions) Login(ctx context.Context, req user.LoginRequest) (session user.Session, err error) {
@@ -21,10 +35,8 @@ func (s *Sessions) Login(ctx context.Context, req user.LoginRequest) (session us
 		err = s.checkEmailAtSignIn(ctx, verified.Account, req.Email)
 	}
 	if err == nil {
-		session, err = s.signIn(ctx, verified.ID, req.Client, verified.checkPasswordUnchanged)
-	}
-	if err == nil {
-		session.DeviceToken = verified.device.newToken(verified.Account, s.now())
+		in := SignIn{AccountID: verified.ID, Client: req.Client, Replaces: req.Replaces}
+		session, err = s.signIn(ctx, in, verified.checkPasswordUnchanged, verified.device.newToken(verified.Account, s.now()))
 	}
 	if errors.Is(err, errWrongPassword) || errors.Is(err, ErrNotFound) {
 		err = status.New(status.Unauthenticated, "wrong_credentials", "the e-mail address or the password is wrong")
@@ -51,7 +63,11 @@ func (s *Sessions) checkEmailAtSignIn(ctx context.Context, account Account, type
 			return err
 		}
 	}
-	if s.requireVerified && !account.EmailVerified {
+	return s.requireVerifiedEmail(account)
+}
+
+func (s *Sessions) requireVerifiedEmail(account Account) error {
+	if s.policy.RequireVerified && !account.EmailVerified {
 		return status.New(status.PermissionDenied, "email_not_verified", "the email address of this account is not verified").
 			With(status.DetailHint, "open the link in the verification mail, or ask for a new one")
 	}
@@ -63,22 +79,34 @@ func (s *Sessions) IssueSession(ctx context.Context, req user.IssueSessionReques
 	if !contract.PrincipalOf(ctx).Module() {
 		return user.Session{}, status.New(status.PermissionDenied, "", "only a module that was granted user.IssueSession may issue a session")
 	}
-	session, err := s.signIn(ctx, req.ID, req.Client, func(Account) error { return nil })
+	session, err := s.signIn(ctx, SignIn{AccountID: req.ID, Client: req.Client}, func(Account) error { return nil }, "")
 	return session, ToStatusError(err)
 }
 
-// signIn opens a session if checkAccount accepts the account. On a full disk, the user gets an access token without a session, so that
-// users can still read and admins can still free space.
-func (s *Sessions) signIn(ctx context.Context, userID, client string, checkAccount func(Account) error) (user.Session, error) {
+// signIn opens a session if checkAccount accepts the account. deviceToken is the token that the client has earned in this step, if any.
+//
+// On a full disk, the user gets an access token without a session, so that users can still read and admins can still free space.
+func (s *Sessions) signIn(ctx context.Context, in SignIn, checkAccount func(Account) error, deviceToken string) (user.Session, error) {
+	var first pendingSignIn
+	if in.Token != "" {
+		var err error
+		if first, err = s.openSignInToken(ctx, in.Token); err != nil {
+			return user.Session{}, err
+		}
+		deviceToken = first.DeviceToken
+	}
 	var pending unsignedToken
-	read := func(ctx context.Context, db AccountTables) (err error) {
-		if pending, err = s.prepareAccessToken(ctx, db, userID); err != nil {
+	admit := func(ctx context.Context, db AccountTables) (err error) {
+		if pending, err = s.prepareAccessToken(ctx, db, in.AccountID); err != nil {
 			return err
 		}
-		return checkAccount(pending.account)
+		if err := checkAccount(pending.account); err != nil {
+			return err
+		}
+		return s.useProof(ctx, db, pending.account, in, first)
 	}
 	err := s.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
-		if err := read(ctx, db); err != nil {
+		if err := admit(ctx, db); err != nil {
 			return err
 		}
 		if pending.account.Unused {
@@ -86,15 +114,77 @@ func (s *Sessions) signIn(ctx context.Context, userID, client string, checkAccou
 				return err
 			}
 		}
-		return s.openSession(ctx, db, &pending, client)
+		if err := s.endReplacedSession(ctx, db, in); err != nil {
+			return err
+		}
+		return s.openSession(ctx, db, &pending, in.Client)
 	})
-	if status.CodeOf(err) == status.StorageFull {
-		err = s.store.View(ctx, read)
+	switch {
+	case status.CodeOf(err) != status.StorageFull:
+	case in.Token == "" && in.Check == nil:
+		err = s.store.View(ctx, admit)
+	default: // a code must work once on a full disk too
+		err = s.store.UpdateToFreeSpace(ctx, admit)
 	}
 	if err != nil {
-		return user.Session{}, err
+		return user.Session{}, s.withSignInToken(ctx, err, pending, deviceToken)
 	}
-	return pending.sign()
+	session, err := pending.sign()
+	session.DeviceToken = deviceToken
+	return session, err
+}
+
+// useProof decides whether a sign-in suffices for the account, and uses up what works only once. Each new session has passed it. first is
+// the content of in.Token.
+func (s *Sessions) useProof(ctx context.Context, db AccountTables, account Account, in SignIn, first pendingSignIn) error {
+	if in.Token != "" {
+		if first.AccountID != account.ID {
+			return ErrInvalidTicket
+		}
+		if _, err := checkSignInToken(ctx, db, in.Token, first); err != nil {
+			return err
+		}
+		if err := s.tickets.Use(ctx, in.Token); err != nil {
+			return err
+		}
+	}
+	if in.Check != nil {
+		if err := in.Check(ctx, account); err != nil {
+			return err
+		}
+	}
+	return s.checkSecondFactor(account, in.HasSecondFactor)
+}
+
+// endReplacedSession ends the session that the client has had with this account until now, if it has named one.
+func (s *Sessions) endReplacedSession(ctx context.Context, db AccountTables, in SignIn) error {
+	token, ok := parseRefreshToken(in.Replaces)
+	if !ok {
+		return nil
+	}
+	switch session, err := readOwnSession(ctx, db.Sessions, in.AccountID, token.session.String()); {
+	case errors.Is(err, ErrNotFound):
+		return nil
+	case err != nil || !hmac.Equal(session.Family, hashSecret(token.family)):
+		return err
+	default:
+		return s.endSession(ctx, db, session)
+	}
+}
+
+// replaceAllSessions ends all sessions of an account, and opens a new one for the caller who has changed the account's credentials.
+func (s *Sessions) replaceAllSessions(ctx context.Context, db AccountTables, userID string, in SignIn) (*unsignedToken, error) {
+	if err := s.endAllSessions(ctx, db, userID, ""); err != nil {
+		return nil, err
+	}
+	pending, err := s.prepareAccessToken(ctx, db, userID)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.useProof(ctx, db, pending.account, in, pendingSignIn{}); err != nil {
+		return nil, err
+	}
+	return &pending, s.openSession(ctx, db, &pending, in.Client)
 }
 
 // prepareAccessToken reads everything that is needed to sign an access token for the account. It fails for a suspended account.
@@ -109,6 +199,7 @@ func (s *Sessions) prepareAccessToken(ctx context.Context, db AccountTables, use
 		return pending, err
 	}
 	pending.issuedAt = s.now()
+	pending.signedInAt = pending.issuedAt
 	pending.expiresAt = pending.issuedAt.Add(s.tokenTTL)
 	if pending.account, err = db.Accounts.ByID(ctx, userID); err == nil && pending.account.Suspended {
 		err = errSuspended
@@ -154,6 +245,7 @@ func (s *Sessions) pruneSessions(ctx context.Context, db AccountTables, userID s
 // shortens the access token's lifetime if the token would outlive the session.
 func (s *Sessions) saveSession(ctx context.Context, db AccountTables, pending *unsignedToken, session Session, token refreshToken) error {
 	pending.sessionID, pending.refreshToken, pending.expiresAt = session.ID, token.encode(), earlierTime(pending.expiresAt, s.effectiveExpiry(session))
+	pending.signedInAt = session.CreatedAt
 	session.TokenUntil = laterTime(session.TokenUntil, pending.expiresAt)
 	return db.Sessions.Put(ctx, session)
 }

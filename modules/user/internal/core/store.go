@@ -53,6 +53,7 @@ type AccountTables struct {
 	Sessions    SessionRows
 	Revocations RevocationRows
 	SigningKeys SigningKeyRows
+	Tickets     TicketRows
 }
 
 // APIKeyTables are the tables that are needed to create, check, list and revoke API keys.

@@ -64,7 +64,7 @@ func NewQueue(d *moduledb.DB, s Settings, log *slog.Logger, r prometheus.Registe
 
 // AccountRegistered is called for a new account. It queues a mail with a verification link, if Settings.Verify is set.
 func (q *Queue) AccountRegistered(ctx context.Context, a core.Account, client string) error {
-	if !q.settings.Verify {
+	if !q.settings.Verify || a.EmailVerified {
 		return nil
 	}
 	limits := append(perClientMailLimits(client, q.settings.MailsPerIP), accountChangeMailLimit(user.MailVerification, a.Email))
@@ -93,6 +93,11 @@ func (q *Queue) PasswordChanged(ctx context.Context, a core.Account) error {
 		return err
 	}
 	return q.enqueueNotice(ctx, user.MailPasswordChanged, a.ID, a.Email)
+}
+
+// SignInChanged is called when an account has gained or lost a second factor or a provider. It queues a notice to the owner.
+func (q *Queue) SignInChanged(ctx context.Context, a core.Account) error {
+	return q.enqueueNotice(ctx, user.MailSignInChanged, a.ID, a.Email)
 }
 
 // AccountRemoved is called for a deleted account. It removes the account's reset and verification links, and its queued mails.

@@ -47,6 +47,10 @@ func (t MailComposer) compose(m user.Mail, token string) user.Mail {
 		m.Subject = "Your password at " + site + " was changed"
 		m.Text = "The password of your account at " + site + " was changed on " + m.QueuedAt.Format(noticeTimeLayout) + ".\n\n" +
 			"If you did not do this, reset your password now and tell the people who run the service.\n"
+	case user.MailSignInChanged:
+		m.Subject = "Your sign-in at " + site + " was changed"
+		m.Text = "A second factor or a provider of your account at " + site + " was added or removed on " +
+			m.QueuedAt.Format(noticeTimeLayout) + ".\n\nIf you did not do this, tell the people who run the service now.\n"
 	case user.MailEmailChanged:
 		m.Subject = "Your address at " + site + " was changed"
 		m.Text = "Your account at " + site + " got another email address on " + m.QueuedAt.Format(noticeTimeLayout) + ".\n\n" +

@@ -70,6 +70,7 @@ func (r *accountRows) Save(ctx context.Context, a core.Account) error {
 		Admin: a.Admin, Version: a.Version, UpdatedAt: toMicros(a.UpdatedAt), Roles: strings.Join(a.Roles, " "),
 		VerifiedEmail: verifiedEmail(a), EmailUnconfirmed: a.EmailUnconfirmed, Suspended: a.Suspended,
 		PendingEmail: a.Pending.Email, PendingEmailConfirmed: a.Pending.IsConfirmed,
+		Factors: strings.Join(a.Factors, " "), Unused: a.HasSecondFactor(), // the migration of second factors explains the mark
 	}))
 }
 
@@ -109,7 +110,8 @@ func accountFromRow(row db.Account) (core.Account, error) {
 	return core.Account{
 		ID: row.ID, Name: row.Name, Email: row.Email, PasswordHash: row.PasswordHash, Admin: row.Admin, Roles: strings.Fields(row.Roles),
 		Version: row.Version, CreatedAt: fromMicros(row.CreatedAt), UpdatedAt: fromMicros(row.UpdatedAt), Orders: orders,
-		EmailVerified: row.VerifiedEmail == row.Email, EmailUnconfirmed: row.EmailUnconfirmed, Suspended: row.Suspended, Unused: row.Unused,
+		EmailVerified: row.VerifiedEmail == row.Email, EmailUnconfirmed: row.EmailUnconfirmed, Suspended: row.Suspended,
+		Factors: strings.Fields(row.Factors), Unused: row.Unused && row.Factors == "",
 		Pending: core.PendingEmail{Email: row.PendingEmail, IsConfirmed: row.PendingEmailConfirmed},
 	}, err
 }

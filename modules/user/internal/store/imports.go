@@ -36,10 +36,10 @@ func (r importRows) ListConflicts(ctx context.Context, accounts []core.Account) 
 		ids = append(ids, a.ID)
 		keys = append(keys, core.EmailKeys(a.Email)...)
 	}
-	const columns = "id, name, email, password_hash, admin, roles, version, created_at, verified_email, suspended, unused"
+	const columns = "id, name, email, password_hash, admin, roles, version, created_at, verified_email, suspended, unused, factors"
 	var row db.Account
 	into := []any{&row.ID, &row.Name, &row.Email, &row.PasswordHash, &row.Admin, &row.Roles, &row.Version, &row.CreatedAt,
-		&row.VerifiedEmail, &row.Suspended, &row.Unused}
+		&row.VerifiedEmail, &row.Suspended, &row.Unused, &row.Factors}
 	for key, values := range map[string][]string{"id": ids, "email_key": keys} {
 		err := r.scanByKeys(ctx, columns, "accounts", key, values, into, func() {
 			account, _ := accountFromRow(row) // only order totals can fail, and they are not read

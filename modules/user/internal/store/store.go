@@ -59,7 +59,10 @@ func New(d *moduledb.DB) core.Stores {
 	b.queries = moduledb.Bind(d, prepare)
 	return core.Stores{
 		Accounts: newStore(b, func(t *tables) core.AccountTables {
-			return core.AccountTables{Accounts: t.accounts, Sessions: sessionRows{t.q}, Revocations: revocationRows{t.q}, SigningKeys: signingKeyRows{t.q}}
+			return core.AccountTables{
+				Accounts: t.accounts, Sessions: sessionRows{t.q}, Revocations: revocationRows{t.q}, SigningKeys: signingKeyRows{t.q},
+				Tickets: ticketRows{t.q},
+			}
 		}),
 		APIKeys: newStore(b, func(t *tables) core.APIKeyTables {
 			return core.APIKeyTables{Accounts: t.accounts, APIKeys: apiKeyRows{t.q}, Revocations: revocationRows{t.q}}

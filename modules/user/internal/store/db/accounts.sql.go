@@ -10,7 +10,7 @@ import (
 )
 
 const account = `-- name: Account :one
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended, unused FROM accounts WHERE id = $1
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended, unused, factors FROM accounts WHERE id = $1
 `
 
 func (q *Queries) Account(ctx context.Context, id string) (Account, error) {
@@ -34,12 +34,13 @@ func (q *Queries) Account(ctx context.Context, id string) (Account, error) {
 		&i.PendingEmailConfirmed,
 		&i.Suspended,
 		&i.Unused,
+		&i.Factors,
 	)
 	return i, err
 }
 
 const accountByEmail = `-- name: AccountByEmail :one
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended, unused FROM accounts WHERE email_key = $1
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended, unused, factors FROM accounts WHERE email_key = $1
 `
 
 func (q *Queries) AccountByEmail(ctx context.Context, emailKey string) (Account, error) {
@@ -63,12 +64,13 @@ func (q *Queries) AccountByEmail(ctx context.Context, emailKey string) (Account,
 		&i.PendingEmailConfirmed,
 		&i.Suspended,
 		&i.Unused,
+		&i.Factors,
 	)
 	return i, err
 }
 
 const accountsAfter = `-- name: AccountsAfter :many
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended, unused FROM accounts WHERE id > $1 ORDER BY id LIMIT $2
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended, unused, factors FROM accounts WHERE id > $1 ORDER BY id LIMIT $2
 `
 
 type AccountsAfterParams struct {
@@ -103,6 +105,7 @@ func (q *Queries) AccountsAfter(ctx context.Context, arg AccountsAfterParams) ([
 			&i.PendingEmailConfirmed,
 			&i.Suspended,
 			&i.Unused,
+			&i.Factors,
 		); err != nil {
 			return nil, err
 		}
@@ -215,7 +218,8 @@ func (q *Queries) RemoveAccount(ctx context.Context, id string) error {
 const saveAccount = `-- name: SaveAccount :exec
 UPDATE accounts
 SET name = $2, email = $3, email_key = $4, password_hash = $5, admin = $6, version = $7, updated_at = $8, roles = $9,
-  verified_email = $10, email_unconfirmed = $11, pending_email = $12, pending_email_confirmed = $13, suspended = $14, unused = false
+  verified_email = $10, email_unconfirmed = $11, pending_email = $12, pending_email_confirmed = $13, suspended = $14,
+  factors = $15, unused = $16
 WHERE id = $1
 `
 
@@ -234,6 +238,8 @@ type SaveAccountParams struct {
 	PendingEmail          string
 	PendingEmailConfirmed bool
 	Suspended             bool
+	Factors               string
+	Unused                bool
 }
 
 func (q *Queries) SaveAccount(ctx context.Context, arg SaveAccountParams) error {
@@ -252,6 +258,8 @@ func (q *Queries) SaveAccount(ctx context.Context, arg SaveAccountParams) error 
 		arg.PendingEmail,
 		arg.PendingEmailConfirmed,
 		arg.Suspended,
+		arg.Factors,
+		arg.Unused,
 	)
 	return err
 }

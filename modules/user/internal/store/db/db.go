@@ -63,6 +63,9 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.insertRevocationStmt, err = db.PrepareContext(ctx, insertRevocation); err != nil {
 		return nil, fmt.Errorf("error preparing query InsertRevocation: %w", err)
 	}
+	if q.insertUsedTicketStmt, err = db.PrepareContext(ctx, insertUsedTicket); err != nil {
+		return nil, fmt.Errorf("error preparing query InsertUsedTicket: %w", err)
+	}
 	if q.lastRevocationStmt, err = db.PrepareContext(ctx, lastRevocation); err != nil {
 		return nil, fmt.Errorf("error preparing query LastRevocation: %w", err)
 	}
@@ -111,6 +114,9 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.removeOldSessionsStmt, err = db.PrepareContext(ctx, removeOldSessions); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveOldSessions: %w", err)
 	}
+	if q.removeOldTicketsStmt, err = db.PrepareContext(ctx, removeOldTickets); err != nil {
+		return nil, fmt.Errorf("error preparing query RemoveOldTickets: %w", err)
+	}
 	if q.removeSessionStmt, err = db.PrepareContext(ctx, removeSession); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveSession: %w", err)
 	}
@@ -146,6 +152,9 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	}
 	if q.signingKeysStmt, err = db.PrepareContext(ctx, signingKeys); err != nil {
 		return nil, fmt.Errorf("error preparing query SigningKeys: %w", err)
+	}
+	if q.usedTicketStmt, err = db.PrepareContext(ctx, usedTicket); err != nil {
+		return nil, fmt.Errorf("error preparing query UsedTicket: %w", err)
 	}
 	if q.userOrderStmt, err = db.PrepareContext(ctx, userOrder); err != nil {
 		return nil, fmt.Errorf("error preparing query UserOrder: %w", err)
@@ -221,6 +230,11 @@ func (q *Queries) Close() error {
 	if q.insertRevocationStmt != nil {
 		if cerr := q.insertRevocationStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing insertRevocationStmt: %w", cerr)
+		}
+	}
+	if q.insertUsedTicketStmt != nil {
+		if cerr := q.insertUsedTicketStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing insertUsedTicketStmt: %w", cerr)
 		}
 	}
 	if q.lastRevocationStmt != nil {
@@ -303,6 +317,11 @@ func (q *Queries) Close() error {
 			err = fmt.Errorf("error closing removeOldSessionsStmt: %w", cerr)
 		}
 	}
+	if q.removeOldTicketsStmt != nil {
+		if cerr := q.removeOldTicketsStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing removeOldTicketsStmt: %w", cerr)
+		}
+	}
 	if q.removeSessionStmt != nil {
 		if cerr := q.removeSessionStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing removeSessionStmt: %w", cerr)
@@ -361,6 +380,11 @@ func (q *Queries) Close() error {
 	if q.signingKeysStmt != nil {
 		if cerr := q.signingKeysStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing signingKeysStmt: %w", cerr)
+		}
+	}
+	if q.usedTicketStmt != nil {
+		if cerr := q.usedTicketStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing usedTicketStmt: %w", cerr)
 		}
 	}
 	if q.userOrderStmt != nil {
@@ -425,6 +449,7 @@ type Queries struct {
 	insertAccountStmt         *sql.Stmt
 	insertDeviceSecretStmt    *sql.Stmt
 	insertRevocationStmt      *sql.Stmt
+	insertUsedTicketStmt      *sql.Stmt
 	lastRevocationStmt        *sql.Stmt
 	lastRevocationOfStmt      *sql.Stmt
 	orderSumsStmt             *sql.Stmt
@@ -441,6 +466,7 @@ type Queries struct {
 	removeExpiredAttemptsStmt *sql.Stmt
 	removeOldRevocationsStmt  *sql.Stmt
 	removeOldSessionsStmt     *sql.Stmt
+	removeOldTicketsStmt      *sql.Stmt
 	removeSessionStmt         *sql.Stmt
 	removeSessionsOfStmt      *sql.Stmt
 	removeSigningKeyStmt      *sql.Stmt
@@ -453,6 +479,7 @@ type Queries struct {
 	sessionStmt               *sql.Stmt
 	sessionsOfStmt            *sql.Stmt
 	signingKeysStmt           *sql.Stmt
+	usedTicketStmt            *sql.Stmt
 	userOrderStmt             *sql.Stmt
 	userOrdersAfterStmt       *sql.Stmt
 }
@@ -474,6 +501,7 @@ func (q *Queries) WithTx(tx *sql.Tx) *Queries {
 		insertAccountStmt:         q.insertAccountStmt,
 		insertDeviceSecretStmt:    q.insertDeviceSecretStmt,
 		insertRevocationStmt:      q.insertRevocationStmt,
+		insertUsedTicketStmt:      q.insertUsedTicketStmt,
 		lastRevocationStmt:        q.lastRevocationStmt,
 		lastRevocationOfStmt:      q.lastRevocationOfStmt,
 		orderSumsStmt:             q.orderSumsStmt,
@@ -490,6 +518,7 @@ func (q *Queries) WithTx(tx *sql.Tx) *Queries {
 		removeExpiredAttemptsStmt: q.removeExpiredAttemptsStmt,
 		removeOldRevocationsStmt:  q.removeOldRevocationsStmt,
 		removeOldSessionsStmt:     q.removeOldSessionsStmt,
+		removeOldTicketsStmt:      q.removeOldTicketsStmt,
 		removeSessionStmt:         q.removeSessionStmt,
 		removeSessionsOfStmt:      q.removeSessionsOfStmt,
 		removeSigningKeyStmt:      q.removeSigningKeyStmt,
@@ -502,6 +531,7 @@ func (q *Queries) WithTx(tx *sql.Tx) *Queries {
 		sessionStmt:               q.sessionStmt,
 		sessionsOfStmt:            q.sessionsOfStmt,
 		signingKeysStmt:           q.signingKeysStmt,
+		usedTicketStmt:            q.usedTicketStmt,
 		userOrderStmt:             q.userOrderStmt,
 		userOrdersAfterStmt:       q.userOrdersAfterStmt,
 	}

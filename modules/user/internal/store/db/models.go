@@ -22,6 +22,7 @@ type Account struct {
 	PendingEmailConfirmed bool
 	Suspended             bool
 	Unused                bool
+	Factors               string
 }
 
 type ApiKey struct {
@@ -103,6 +104,11 @@ type SigningKey struct {
 	PrivateKey []byte
 	CreatedAt  int64
 	RetiredAt  int64
+}
+
+type UsedTicket struct {
+	Digest    []byte
+	KeptUntil int64
 }
 
 type UserOrder struct {

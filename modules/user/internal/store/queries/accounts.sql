@@ -14,7 +14,8 @@ VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11);
 -- name: SaveAccount :exec
 UPDATE accounts
 SET name = $2, email = $3, email_key = $4, password_hash = $5, admin = $6, version = $7, updated_at = $8, roles = $9,
-  verified_email = $10, email_unconfirmed = $11, pending_email = $12, pending_email_confirmed = $13, suspended = $14, unused = false
+  verified_email = $10, email_unconfirmed = $11, pending_email = $12, pending_email_confirmed = $13, suspended = $14,
+  factors = $15, unused = $16
 WHERE id = $1;
 
 -- name: RemoveAccount :exec
