@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -17,6 +18,7 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
+	"holon/transport/status"
 	"holon/transport/web"
 )
 
@@ -104,4 +106,50 @@ func TestIdentify(t *testing.T) {
 		}
 		require.Equal(t, "private", n.Do(t, modulestest.Request{Method: "GET", Path: "/private/", Header: session}).Header.Get("Cache-Control"))
 	}, modulestest.Settings("gateway", func(s *gatewayfx.Settings) { s.CORS.Origins = []string{"*"} }))
+}
+
+// describeSignIn returns what the context and a header say about the sign-in, and how a call fares with the principal as it is, with
+// another time, and with the opposite claim about the factor.
+func describeSignIn(ctx context.Context, users user.Service, header string) string {
+	p := contract.PrincipalOf(ctx)
+	later, flipped := p, p
+	later.SignedInAt = p.SignedInAt.Add(time.Second)
+	flipped.HasSecondFactor = !p.HasSecondFactor
+	text := fmt.Sprintf("%v %t %q", p.SignedInAt, p.HasSecondFactor, header)
+	for _, claimed := range []contract.Principal{p, later, flipped} {
+		_, err := users.Get(contract.WithPrincipal(ctx, claimed), user.GetRequest{ID: p.Subject})
+		text += " " + status.From(err).Name()
+	}
+	return text
+}
+
+func TestSignInReachesHandlersAndCannotBeForged(t *testing.T) {
+	t.Parallel()
+	identify := func(r *http.Request) (contract.Principal, error) {
+		at := time.Date(2027, 1, 2, 4, 4, 5, 678, time.FixedZone("", 3600))
+		return contract.Principal{Subject: "ada", SignedInAt: at, HasSecondFactor: r.URL.Query().Has("mfa")}, nil
+	}
+	all := []modules.Module{gatewayfx.With(gatewayfx.Options{Identify: identify}), userfx.Module().Allow(user.Get, "plain", "wrapped")}
+	for name, asSent := range map[string]bool{"plain": false, "wrapped": true} {
+		all = append(all, modules.New(contract.Contract{Module: name, Major: 1},
+			modules.Handler(modules.HTTP{Prefix: "/" + name + "/", AsSent: asSent, Handler: func(users user.Service) http.HandlerFunc {
+				return func(w http.ResponseWriter, r *http.Request) {
+					_, _ = io.WriteString(w, describeSignIn(r.Context(), users, r.Header.Get("X-Holon-Second-Factor")))
+				}
+			}})))
+	}
+	for name, mode := range map[string]modulestest.Mode{"strict": modulestest.Strict, "wire": modulestest.Wire} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := modulestest.Start(t, mode, all)
+			forged := map[string]string{"X-Holon-Second-Factor": "true", "X-Holon-Signed-In-At": "1900000000"}
+			for _, path := range []string{"/plain/", "/wrapped/"} {
+				for query, factor := range map[string]string{"": `false ""`, "?mfa": `true "true"`} {
+					reply := n.Do(t, modulestest.Request{Method: "GET", Path: path + query, Header: forged})
+					want := "2027-01-02 03:04:05 +0000 UTC " + factor + " user_not_found principal_unproved principal_unproved"
+					require.Equal(t, want, string(reply.Body), path+query)
+				}
+			}
+		})
+	}
 }

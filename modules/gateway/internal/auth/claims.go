@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/golang-jwt/jwt/v5"
 )
@@ -43,6 +44,23 @@ func (c *claims) UnmarshalJSON(raw []byte) error {
 func isValidTimestamp(value json.RawMessage) bool {
 	seconds, err := strconv.ParseFloat(string(value), 64)
 	return err == nil && !math.Signbit(seconds) && seconds < 1e12
+}
+
+// signedInAt returns the claim auth_time of OpenID Connect. It returns zero unless that is a time between 1970 and now, because a
+// later time would make an old sign-in look recent.
+func (c *claims) signedInAt(now time.Time) time.Time {
+	seconds, err := strconv.ParseFloat(string(c.raw["auth_time"]), 64)
+	if err != nil || seconds < 1 || seconds > float64(now.Add(clockLeeway).Unix()) {
+		return time.Time{}
+	}
+	return time.Unix(int64(seconds), 0).UTC()
+}
+
+// hasSecondFactor reports whether the claim amr lists "mfa" (RFC 8176). Other methods, such as "otp", may have been the only factor.
+func (c *claims) hasSecondFactor() bool {
+	var methods []string
+	raw, ok := c.raw["amr"]
+	return ok && json.Unmarshal(raw, &methods) == nil && slices.Contains(methods, "mfa")
 }
 
 // find returns the claim with this name, or nil. If no claim has the exact name, the name is read as a path: realm_access.roles is the

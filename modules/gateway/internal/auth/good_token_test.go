@@ -49,3 +49,33 @@ func TestGoodTokens(t *testing.T) {
 		})
 	}
 }
+
+// A claim about the sign-in that is not of the standard's form says nothing, and leaves the token valid.
+func TestClaimsAboutTheSignIn(t *testing.T) {
+	t.Parallel()
+	own, c := newAuthenticator(t)
+	external := newExternalAuthenticator(t, newIDP(returnBody(published(edKey))), c.now)
+	earlier := start.Add(-time.Hour).UTC()
+	for what, row := range map[string]struct {
+		authTime, amr   any
+		signedInAt      time.Time
+		hasSecondFactor bool
+	}{
+		"both":                        {earlier.Unix(), []string{"pwd", "mfa"}, earlier, true},
+		"a fraction, and two methods": {float64(earlier.Unix()) + 0.5, []string{"pwd", "otp", "MFA"}, earlier, false},
+		"within the leeway":           {start.Unix() + 30, nil, start.Add(30 * time.Second).UTC(), false},
+		"in the future":               {start.Unix() + 31, []string{"mfa"}, time.Time{}, true},
+		"texts":                       {"1772366400", "mfa", time.Time{}, false},
+		"zero, and objects":           {0, []any{"mfa", object{"method": "mfa"}}, time.Time{}, false},
+	} {
+		for g, token := range map[*auth.Authenticator]string{
+			own:      validToken().claim("auth_time", row.authTime).claim("amr", row.amr).signed(),
+			external: acmeToken(edKey, start).claim("auth_time", row.authTime).claim("amr", row.amr).by(edKey),
+		} {
+			p, err := g.Authenticate(t.Context(), token)
+			require.NoError(t, err, what)
+			require.Equal(t, row.signedInAt, p.SignedInAt, what)
+			require.Equal(t, row.hasSecondFactor, p.HasSecondFactor, what)
+		}
+	}
+}

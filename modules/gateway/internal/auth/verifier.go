@@ -92,6 +92,8 @@ func (v *verifier) verify(ctx context.Context, token string) (verifiedToken, err
 	if e.principal, err = v.principalFromClaims(&c, v.now()); err != nil {
 		return verifiedToken{}, v.withIssuerName(err)
 	}
+	e.principal.SignedInAt = c.signedInAt(v.now())
+	e.principal.HasSecondFactor = c.hasSecondFactor()
 	if v.revocable {
 		e.origin = issueInfoFromClaims(&c)
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"runtime/debug"
 	"strings"
+	"time"
 	"unicode"
 
 	"holon/transport/contract"
@@ -85,5 +86,6 @@ func validatePrincipal(authenticate func() (contract.Principal, error)) (princip
 	case principal.Module():
 		return contract.Principal{}, errInvalidToken.WithCause(fmt.Errorf("the program's authenticator returned the subject %.60q, which is reserved for modules", principal.Subject))
 	}
+	principal.SignedInAt = principal.SignedInAt.UTC().Truncate(time.Second) // as a module on another node gets it
 	return principal.WithSignature(contract.Signature{}), nil
 }

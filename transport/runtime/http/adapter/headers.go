@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -21,6 +22,12 @@ const HeaderPrefix = "X-Holon-"
 // ViaMarker is part of the name that every gateway adds to the Via header. It shows that a request has passed through a gateway.
 const ViaMarker = ".holon-"
 
+// These headers have the facts of the user's sign-in: its time in seconds since 1970, and "true" if it had a second factor.
+const (
+	headerSignedInAt   = HeaderPrefix + "Signed-In-At"
+	headerSecondFactor = HeaderPrefix + "Second-Factor"
+)
+
 // A gateway sets these headers when it forwards a request to another node, or that node sets them in its response. The module's
 // handler does not see them.
 const (
@@ -32,10 +39,10 @@ const (
 	headerHello      = HeaderPrefix + "Hello"
 	headerHost       = HeaderPrefix + "Host"
 	headerStreaming  = HeaderPrefix + "Streams"
-	// headerSignature carries the gateway's signature of the user's identity, and headerSigner carries the signing node's
-	// certificates. Both values are in base64.
-	headerSignature = HeaderPrefix + "Word"
-	headerSigner    = HeaderPrefix + "Word-By"
+	// These three carry the fields of a contract.Signature, in base64.
+	headerSignature       = HeaderPrefix + "Word"
+	headerSignInSignature = HeaderPrefix + "Word-Sign-In"
+	headerSigner          = HeaderPrefix + "Word-By"
 	// headerValues carries the values of contract.ContextValue.
 	headerValues = HeaderPrefix + "Values"
 	// headerOriginal carries an [original].
@@ -93,6 +100,12 @@ func SetPrincipal(h http.Header, principal contract.Principal) {
 	set("Roles", strings.Join(principal.Roles, ","))
 	set("Scopes", strings.Join(principal.Scopes, " "))
 	set("Key", principal.Key)
+	if !principal.SignedInAt.IsZero() {
+		h.Set(headerSignedInAt, strconv.FormatInt(principal.SignedInAt.Unix(), 10))
+	}
+	if principal.HasSecondFactor {
+		h.Set(headerSecondFactor, "true")
+	}
 }
 
 // SetValues writes the values of contract.ContextValue into the headers of a request for a handler module.
@@ -116,6 +129,9 @@ func SignPrincipal(h http.Header, auth *trust.PeerAuth) {
 		h.Set(headerSignature, base64.StdEncoding.EncodeToString([]byte(signature.Text)))
 		h.Set(headerSigner, base64.StdEncoding.EncodeToString([]byte(signature.By)))
 	}
+	if signature.WithSignIn != "" {
+		h.Set(headerSignInSignature, base64.StdEncoding.EncodeToString([]byte(signature.WithSignIn)))
+	}
 }
 
 // signatureDeadline returns until when a request's signature must be valid. It is zero for a stream.
@@ -133,7 +149,11 @@ const signatureLifetime = time.Hour
 // extractSignature returns the gateway's signature of the user's identity from h. It removes the signature's headers, so that the
 // module's handler does not see them.
 func extractSignature(h http.Header) contract.Signature {
-	return contract.Signature{Text: takeBase64Header(h, headerSignature), By: takeBase64Header(h, headerSigner)}
+	return contract.Signature{
+		Text:       takeBase64Header(h, headerSignature),
+		WithSignIn: takeBase64Header(h, headerSignInSignature),
+		By:         takeBase64Header(h, headerSigner),
+	}
 }
 
 // takeBase64Header removes a header from h, and returns its decoded value. A missing or malformed header gives "".
@@ -155,6 +175,12 @@ func readPrincipal(h http.Header) contract.Principal {
 	if roles := h.Get(HeaderPrefix + "Roles"); roles != "" {
 		principal.Roles = strings.Split(roles, ",")
 	}
+	if text := h.Get(headerSignedInAt); text != "" {
+		if seconds, err := strconv.ParseInt(text, 10, 64); err == nil {
+			principal.SignedInAt = time.Unix(seconds, 0).UTC()
+		}
+	}
+	principal.HasSecondFactor = h.Get(headerSecondFactor) == "true"
 	return principal
 }
 

@@ -70,7 +70,7 @@ func (a *PeerAuth) VerifiedPeer(s Subject) *Peer {
 // VerifiedCacheKey returns the input under which a verified signature is cached.
 func VerifiedCacheKey(who contract.Principal, w contract.Signature) string {
 	until := int64(binary.BigEndian.Uint64([]byte(w.Text)))
-	return string(appendText(appendText(appendPrincipal(nil, who, until), w.Text), w.By))
+	return string(appendText(appendText(appendStatement(nil, who, until), w.Text[8:]), w.By))
 }
 
 // MaxCacheEntries is the size limit of a signature cache.

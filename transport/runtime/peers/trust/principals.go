@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -18,6 +19,10 @@ import (
 // The gateway authenticates each request, which yields the caller's identity (the principal). When a call leaves the gateway's node,
 // that node signs the identity. Other nodes forward the signature with the calls that they make for that caller. They cannot create a
 // signature, change the identity, or use an expired signature.
+//
+// A principal with the facts of a sign-in (SignedInAt or HasSecondFactor) is signed twice: with those facts, and without them. A node of
+// release 0.6 drops both the facts and their signature, and what it verifies and forwards is still valid. A receiver checks only the
+// signature that fits the principal that it has received. So a node can drop the facts, which never adds a right, but cannot change them.
 
 const (
 	// gatewayModule is the name of the module that authenticates requests. Only a node whose certificate permits this module may sign
@@ -76,7 +81,7 @@ func (s *principalSigner) sign(principal contract.Principal, deadline time.Time)
 	now := s.now()
 	lifetime := signatureLifetime(now, deadline)
 	var buf [512]byte
-	key := sha256.Sum256(appendPrincipal(buf[:0], principal, int64(lifetime)))
+	key := sha256.Sum256(appendStatement(buf[:0], principal, int64(lifetime)))
 	if signed, ok := s.creds.signed.get(key, now); ok {
 		return signed
 	}
@@ -90,6 +95,13 @@ func (s *principalSigner) sign(principal contract.Principal, deadline time.Time)
 		return contract.Signature{}
 	}
 	signed := contract.Signature{Text: string(append(binary.BigEndian.AppendUint64(nil, uint64(until)), signature...)), By: cmp.Or(b.compactChain, b.chain)}
+	if hasSignIn(principal) {
+		withSignIn, err := b.sign(appendStatement(nil, principal, until))
+		if err != nil {
+			return contract.Signature{}
+		}
+		signed.WithSignIn = string(withSignIn)
+	}
 	s.creds.signed.put(key, signed, now)
 	return signed
 }
@@ -129,23 +141,26 @@ func (p *Peer) Admit(principal contract.Principal, sig contract.Signature) (_ co
 
 // verify checks that a signature has not expired, was made by a gateway of this cluster, and covers exactly this principal.
 func (s *principalSigner) verify(principal contract.Principal, sig contract.Signature) error {
-	raw := []byte(sig.Text)
-	if len(raw) < 8 {
+	if len(sig.Text) < 8 {
 		return errors.New("the gateway's signature cannot be read")
 	}
-	until := int64(binary.BigEndian.Uint64(raw))
+	until := int64(binary.BigEndian.Uint64([]byte(sig.Text[:8])))
 	now := s.now()
 	if end := time.Unix(until, 0); now.After(end.Add(maxClockSkew)) {
 		return fmt.Errorf("the gateway's signature expired at %s, and here it is %s: is a clock wrong?",
 			end.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
-	statement := appendPrincipal(make([]byte, 0, 1<<10), principal, until)
-	return s.creds.verified.verifyOnce(appendText(appendText(statement, sig.Text), sig.By), now, func() error {
+	signature := sig.Text[8:]
+	if hasSignIn(principal) {
+		signature = sig.WithSignIn
+	}
+	statement := appendStatement(make([]byte, 0, 1<<10), principal, until)
+	return s.creds.verified.verifyOnce(appendText(appendText(statement, signature), sig.By), now, func() error {
 		signer, gateway, err := s.verifyGateway(sig.By)
 		if err != nil {
 			return err
 		}
-		if err := checkSignature(signer, statement, raw[8:]); err != nil {
+		if err := checkSignature(signer, statement, []byte(signature)); err != nil {
 			return fmt.Errorf("the signature of gateway %s is not valid: %w", gateway.Node, err)
 		}
 		return nil
@@ -184,8 +199,23 @@ func (c *signatureCache) verifyOnce(input []byte, now time.Time, verify func() e
 	return err
 }
 
-// appendPrincipal appends the encoding of a caller's identity that a gateway signs. Each string is prefixed with its length, so that
-// two identities never have the same encoding. Other nodes verify these bytes, so the format must not change.
+func hasSignIn(principal contract.Principal) bool {
+	return !principal.SignedInAt.IsZero() || principal.HasSecondFactor
+}
+
+// appendStatement appends the encoding of a whole principal that a gateway signs. Other nodes verify these bytes, so the format must not
+// change.
+func appendStatement(b []byte, principal contract.Principal, until int64) []byte {
+	if hasSignIn(principal) {
+		b = append(b, "holon sign-in 1\n"...)
+		b = binary.BigEndian.AppendUint64(b, uint64(principal.SignedInAt.Unix()))
+		b = strconv.AppendBool(b, principal.HasSecondFactor)
+	}
+	return appendPrincipal(b, principal, until)
+}
+
+// appendPrincipal is like appendStatement, but leaves out the facts of the sign-in. Each string is prefixed with its length, so that
+// two identities never have the same encoding.
 func appendPrincipal(b []byte, principal contract.Principal, until int64) []byte {
 	b = append(b, "holon principal 1\n"...)
 	b = binary.BigEndian.AppendUint64(b, uint64(until))

@@ -87,6 +87,45 @@ func TestSignedPrincipal(t *testing.T) {
 	}
 }
 
+// signedIn is a user whose principal has the facts of a sign-in.
+var signedIn = contract.Principal{Subject: "ada", SignedInAt: time.Unix(1_800_000_000, 0).UTC(), HasSecondFactor: true}
+
+func TestSignedSignIn(t *testing.T) {
+	t.Parallel()
+	a := authority(t, "shop")
+	gw := newRemoteAuth(t, trust.Issued(a, front))
+	peer := newRemoteAuth(t, trust.Issued(a, users)).VerifiedPeer(order)
+	admit := func(p contract.Principal, signature contract.Signature) error {
+		_, _, err := peer.Admit(p, signature)
+		return err
+	}
+	// The first has what a node of release 0.6 keeps of the others.
+	variants := []contract.Principal{
+		{Subject: "ada"},
+		{Subject: "ada", HasSecondFactor: true},
+		{Subject: "ada", SignedInAt: signedIn.SignedInAt},
+		{Subject: "ada", SignedInAt: signedIn.SignedInAt.Add(time.Second), HasSecondFactor: true},
+		signedIn,
+	}
+	for i, signed := range variants {
+		signature := gw.Vouch(signed, time.Time{})
+		require.NoError(t, admit(signed, signature))
+		require.NoError(t, admit(variants[0], contract.Signature{Text: signature.Text, By: signature.By}))
+		for j, claimed := range variants {
+			if j != 0 && j != i {
+				require.ErrorContains(t, admit(claimed, signature), "is not valid", "signed %d, claimed %d", i, j)
+			}
+		}
+	}
+
+	bob := contract.Principal{Subject: "bob"}
+	borrowed := gw.Vouch(bob, time.Time{})
+	borrowed.WithSignIn = gw.Vouch(signedIn, time.Time{}).WithSignIn
+	bob.SignedInAt = signedIn.SignedInAt
+	bob.HasSecondFactor = true
+	require.ErrorContains(t, admit(bob, borrowed), "is not valid")
+}
+
 // TestSignaturesExpire checks that a signature lasts as long as its call and at least a minute, and that clocks may differ.
 func TestSignaturesExpire(t *testing.T) {
 	t.Parallel()
@@ -227,19 +266,22 @@ func BenchmarkSignedPrincipals(b *testing.B) {
 	a := authority(b, "shop")
 	now := time.Now()
 	gw, last := newRemoteAuth(b, trust.Issued(a, front)), newRemoteAuth(b, trust.Issued(a, users))
-	b.Run("give", func(b *testing.B) {
-		for b.Loop() {
-			gw.ClearCaches()
-			gw.Vouch(ada, now)
-		}
-	})
-	w, peer := gw.Vouch(ada, now), last.VerifiedPeer(order)
-	b.Run("check", func(b *testing.B) {
-		for b.Loop() {
-			last.ClearCaches()
-			if _, _, err := peer.Admit(ada, w); err != nil {
-				b.Fatal(err)
+	peer := last.VerifiedPeer(order)
+	for name, who := range map[string]contract.Principal{"key": ada, "sign-in": signedIn} {
+		b.Run(name+"/give", func(b *testing.B) {
+			for b.Loop() {
+				gw.ClearCaches()
+				gw.Vouch(who, now)
 			}
-		}
-	})
+		})
+		w := gw.Vouch(who, now)
+		b.Run(name+"/check", func(b *testing.B) {
+			for b.Loop() {
+				last.ClearCaches()
+				if _, _, err := peer.Admit(who, w); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
 }

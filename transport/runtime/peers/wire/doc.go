@@ -90,7 +90,8 @@
 //	              u64 of keyscope.Facts, then the key), 16 the caller's fields of the method (JSON), 17 context values
 //	              (a URL query of JSON texts), 18 W3C baggage, 19 the origin of the call, and the form and hash of
 //	              its request (three u64), then 1 if it reuses its key (u8), then its source (u8): see
-//	              package keyscope
+//	              package keyscope; 20 the time of the sign-in in seconds since 1970, 21 it had a second factor (empty),
+//	              22 the gateway's signature of 20, 21 and all that 11 covers (with the expiry of 11)
 //	hello         1 oldest protocol version, 2 cluster, 3 node, 4 boot, 5 module (may repeat; fields: 1 name, 2 major,
 //	              3 method, which may repeat), 6 newest protocol version (absent: the oldest), 7 release
 //	error         1 code, 2 reason, 3 message, 4 detail (may repeat; length of the name as varint, name, text),

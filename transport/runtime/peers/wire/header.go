@@ -46,25 +46,28 @@ type Request struct {
 
 // The tags of the fields in a call's header.
 const (
-	headerMethod     = 1
-	headerCaller     = 2
-	headerSubject    = 3
-	headerRoles      = 4
-	headerTimeLeft   = 5
-	headerTrace      = 6
-	headerTraceState = 7
-	headerIdempotent = 8
-	headerScopes     = 9
-	headerKey        = 10
-	headerSignature  = 11
-	headerSigner     = 12
-	headerMeasured   = 13
-	headerBrief      = 14
-	headerKeyScope   = 15
-	headerFields     = 16
-	headerValues     = 17
-	headerBaggage    = 18
-	headerKeyOrigin  = 19
+	headerMethod          = 1
+	headerCaller          = 2
+	headerSubject         = 3
+	headerRoles           = 4
+	headerTimeLeft        = 5
+	headerTrace           = 6
+	headerTraceState      = 7
+	headerIdempotent      = 8
+	headerScopes          = 9
+	headerKey             = 10
+	headerSignature       = 11
+	headerSigner          = 12
+	headerMeasured        = 13
+	headerBrief           = 14
+	headerKeyScope        = 15
+	headerFields          = 16
+	headerValues          = 17
+	headerBaggage         = 18
+	headerKeyOrigin       = 19
+	headerSignedInAt      = 20
+	headerSecondFactor    = 21
+	headerSignInSignature = 22
 )
 
 // traceSize is the size of a trace id, a span id and the trace flags.
@@ -85,7 +88,12 @@ func appendCallHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
 	b = appendList(b, headerRoles, r.Principal.Roles)
 	b = appendList(b, headerScopes, r.Principal.Scopes)
 	b = appendFieldIfSet(b, headerKey, r.Principal.Key)
+	if !r.Principal.SignedInAt.IsZero() {
+		b = appendNumber(b, headerSignedInAt, uint64(r.Principal.SignedInAt.Unix()))
+	}
+	b = appendFlag(b, headerSecondFactor, r.Principal.HasSecondFactor)
 	b = appendFieldIfSet(b, headerSignature, r.Signature.Text)
+	b = appendFieldIfSet(b, headerSignInSignature, r.Signature.WithSignIn)
 	b = appendFieldIfSet(b, headerSigner, r.Signature.By)
 	if timeLeft != noDeadline {
 		b = appendNumber(b, headerTimeLeft, uint64(timeLeft/time.Microsecond))
@@ -151,8 +159,14 @@ func parseCallHeader(b []byte, r *Request, interner *stringInterner) (timeLeft t
 			r.Principal.Scopes, err = interner.internList(value)
 		case headerKey:
 			r.Principal.Key = string(value)
+		case headerSignedInAt:
+			r.Principal.SignedInAt, err = parseUnixTime(value)
+		case headerSecondFactor:
+			r.Principal.HasSecondFactor = true
 		case headerSignature:
 			r.Signature.Text = string(value)
+		case headerSignInSignature:
+			r.Signature.WithSignIn = string(value)
 		case headerSigner:
 			r.Signature.By = interner.internLongString(value)
 		case headerTimeLeft:
@@ -200,6 +214,11 @@ func parseTimeLeft(value []byte) (time.Duration, error) {
 		return maxTimeLeft, err
 	}
 	return time.Duration(micros) * time.Microsecond, nil
+}
+
+func parseUnixTime(value []byte) (time.Time, error) {
+	seconds, err := parseNumber(value)
+	return time.Unix(int64(seconds), 0).UTC(), err
 }
 
 func parseTrace(value []byte) (trace.SpanContext, error) {
