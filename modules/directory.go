@@ -41,7 +41,7 @@ func adaptDirectory[T any](v contract.ContextValue[T], d web.TenantDirectory[T])
 		if err != nil {
 			return httpapi.Membership{}, fmt.Errorf("the result of Find: %w", err)
 		}
-		return httpapi.Membership{Tenant: tenant, IsMember: m.IsMember, Roles: m.Roles}, nil
+		return httpapi.Membership{Tenant: tenant, IsMember: m.IsMember, Roles: m.Roles, Refusal: m.Refusal}, nil
 	}
 	return &httpapi.TenantDirectory{
 		Name: tenancy.Name(v.Name), Roles: d.Roles(), Find: find, IsKey: d.IsKey, AuthenticateKey: d.AuthenticateKey,

@@ -187,7 +187,7 @@ func TestMethodsReadTheRolesAgain(t *testing.T) {
 	for person, want := range map[string]status.Code{bo.User: status.PermissionDenied, "outsider": status.NotFound} {
 		ctx := modulestest.AsMember(t, org.Current, ada.Org, person, org.Owner, org.Admin)
 		for method, err := range map[string]error{
-			"Rename":            errorOf(s.Rename(ctx, org.RenameRequest{Name: "Mine"})),
+			"Update":            errorOf(s.Update(ctx, org.UpdateRequest{Name: new("Mine")})),
 			"Delete":            errorOf(s.Delete(ctx, struct{}{})),
 			"SetRoles":          errorOf(s.SetRoles(ctx, org.SetRolesRequest{User: bo.User, Roles: []string{org.Admin}})),
 			"RemoveMember":      errorOf(s.RemoveMember(ctx, org.RemoveMemberRequest{User: ada.User})),
@@ -255,25 +255,32 @@ func TestOrdinaryRequestMakesNoCall(t *testing.T) {
 	}
 }
 
+// openStream returns the rest of a member's stream, once that is open.
+func (c *clinic) openStream(t *testing.T, as modulestest.Member) io.Reader {
+	t.Helper()
+	server := httptest.NewServer(c.API)
+	t.Cleanup(server.Close)
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL+"/orgs/"+as.Org+"/live?access_token="+as.Token, nil)
+	require.NoError(t, err)
+	response, err := server.Client().Do(r)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, response.Body.Close()) })
+	stream := bufio.NewReader(response.Body)
+	line, err := stream.ReadString('\n')
+	require.NoError(t, err)
+	require.Equal(t, "open\n", line)
+	return stream
+}
+
 func TestRemovalEndsAStream(t *testing.T) {
 	t.Parallel()
 	c := start(t, modulestest.Wire)
 	ada := c.NewOrg(t, "ada@example.com")
 	bo := c.Join(t, ada.Org, "bo@example.com")
-	server := httptest.NewServer(c.API)
-	defer server.Close()
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL+"/orgs/"+bo.Org+"/live?access_token="+bo.Token, nil)
-	require.NoError(t, err)
-	response, err := server.Client().Do(r)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, response.Body.Close()) }()
-	stream := bufio.NewReader(response.Body)
-	line, err := stream.ReadString('\n')
-	require.NoError(t, err)
-	require.Equal(t, "open\n", line)
+	stream := c.openStream(t, bo)
 
 	// The operator's call passes no gateway, so only a poll can report it.
-	_, err = c.operators().DropMember(t.Context(), org.PersonRequest{Org: bo.Org, Person: "bo@example.com"})
+	_, err := c.operators().DropMember(t.Context(), org.PersonRequest{Org: bo.Org, Person: "bo@example.com"})
 	require.NoError(t, err)
 	_, err = io.ReadAll(stream)
 	require.NoError(t, err)

@@ -13,7 +13,7 @@ import "holon/transport/contract"
 // Contract lists the methods and topics that the module offers.
 var Contract = contract.Contract{Module: "org", Major: 1, Methods: methods,
 	Topics: []contract.AnyTopic{
-		WasCreated, WasRenamed, WasDeleted, WasErased,
+		WasCreated, WasRenamed, SecondFactorWasSet, WasDeleted, WasErased,
 		MemberHasJoined, RolesWereChanged, MemberHasLeft, AccountWasDeleted,
 		InvitationWasCreated, InvitationWasRevoked, KeyWasCreated, KeyWasRevoked,
 	},

@@ -93,7 +93,7 @@ func TestDeleteOrg(t *testing.T) {
 		require.Equal(t, []string{"none " + ada.Org}, c.logged(org.WasErased))
 		require.Equal(t, []string{"changes", "deletions"}, c.tablesWith(t, ada.Org))
 		require.Equal(t, tablesOfOther, c.tablesWith(t, other.Org))
-		c.send(t, other, "GET /orgs/{org}").OK(t, 200, "id", "name", "roles", "hosts")
+		c.send(t, other, "GET /orgs/{org}").OK(t, 200, "id", "name", "roles", "hosts", "require_second_factor")
 	})
 }
 
@@ -138,5 +138,5 @@ CREATE TABLE signs (org text, room text, FOREIGN KEY (org, room) REFERENCES room
 	ada := c.NewOrg(t, "ada@example.com")
 	c.send(t, ada, "DELETE /orgs/{org}").Problem(t, 409, "unclear_owner")
 	c.send(t, ada, "GET /orgs/{org}/erasure").Problem(t, 404, "tenant_not_found")
-	c.send(t, ada, "PATCH /orgs/{org}", object{"name": "North"}).OK(t, 200, "id", "name", "roles", "hosts")
+	c.send(t, ada, "PATCH /orgs/{org}", object{"name": "North"}).OK(t, 200, "id", "name", "roles", "hosts", "require_second_factor")
 }

@@ -38,6 +38,8 @@ type Access struct {
 	Org      string   `json:"org"`
 	IsMember bool     `json:"is_member,omitempty"`
 	Roles    []string `json:"roles,omitempty"`
+	// RequireSecondFactor is the organisation's setting. Only FindAccess returns it.
+	RequireSecondFactor bool `json:"require_second_factor,omitempty"`
 	// ExpiresAt is set only by CheckKey, for a key that expires.
 	ExpiresAt *time.Time `json:"expires_at,omitempty"`
 	// Position is that of the last change that the result includes.

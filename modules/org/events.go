@@ -17,6 +17,8 @@ type MemberChanged struct {
 var (
 	WasCreated = newTopic("org.created")
 	WasRenamed = newTopic("org.renamed")
+	// SecondFactorWasSet is published when the organisation begins or ceases to require a second factor.
+	SecondFactorWasSet = newTopic("org.second_factor_set")
 
 	MemberHasJoined  = newMemberTopic("org.member_joined")
 	RolesWereChanged = newMemberTopic("org.roles_changed")

@@ -67,6 +67,11 @@ func startOnPostgres(t *testing.T, options ...modulestest.Option) *clinic {
 
 func start(t *testing.T, mode modulestest.Mode, options ...modulestest.Option) *clinic {
 	t.Helper()
+	return startBehind(t, gatewayfx.Module(), mode, options...)
+}
+
+func startBehind(t *testing.T, gateway modules.Module, mode modulestest.Mode, options ...modulestest.Option) *clinic {
+	t.Helper()
 	c := &clinic{}
 	orgs := orgfx.With(orgfx.Options{Roles: []string{"nurse", "clerk"}}).
 		Grant(org.ListAll, "visit").Grant(org.ListMembers, "visit").
@@ -75,7 +80,7 @@ func start(t *testing.T, mode modulestest.Mode, options ...modulestest.Option) *
 			c.eraser.Store(eraser)
 			return nil
 		}))
-	c.Node = modulestest.Start(t, mode, []modules.Module{gatewayfx.Module(), userfx.Module(), orgs, c.visitModule()}, options...)
+	c.Node = modulestest.Start(t, mode, []modules.Module{gateway, userfx.Module(), orgs, c.visitModule()}, options...)
 	return c
 }
 

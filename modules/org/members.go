@@ -15,7 +15,7 @@ type Members interface {
 	// SetRoles replaces a member's roles, for an admin.
 	//holon:idempotent
 	SetRoles(ctx context.Context, r SetRolesRequest) (struct{}, error)
-	// RemoveMember removes a member, for an admin or for that member.
+	// RemoveMember removes a member, for an admin or for that member. A member needs no second factor to leave.
 	RemoveMember(ctx context.Context, r RemoveMemberRequest) (struct{}, error)
 	// TransferOwnership makes another member an owner, and the calling owner an admin.
 	TransferOwnership(ctx context.Context, r TransferRequest) (struct{}, error)

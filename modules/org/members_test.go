@@ -132,7 +132,7 @@ func TestCreate(t *testing.T) {
 		for _, name := range []string{" ", "two\nlines", "right\u202eto left"} {
 			c.send(t, ada, "POST /orgs", object{"name": name}).Problem(t, 422, "invalid")
 		}
-		north := create("a").OK(t, 201, "id", "name", "roles", "hosts")
+		north := create("a").OK(t, 201, "id", "name", "roles", "hosts", "require_second_factor")
 		require.Equal(t, north, decode[object](t, create("a"), 201))
 		require.Equal(t, []int{201, 409, 409}, inParallel(3, func(i int) modulestest.Reply { return create(fmt.Sprint(i)) }))
 

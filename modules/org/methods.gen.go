@@ -94,6 +94,10 @@ var DropMember = contract.Method[PersonRequest, Member]{Name: "org.drop_member",
 var ChangeHosts = contract.Method[HostsRequest, List[string]]{Name: "org.change_hosts",
 	Callers: []contract.Caller{contract.Node}}
 
+// SetSecondFactor describes the method org.set_second_factor. See [Operators.SetSecondFactor] for what it does.
+var SetSecondFactor = contract.Method[SecondFactorRequest, struct{}]{Name: "org.set_second_factor", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
 // Create describes the method org.create. See [Service.Create] for what it does.
 var Create = contract.Method[CreateRequest, Org]{Name: "org.create",
 	Callers: []contract.Caller{contract.Gateway}}
@@ -106,8 +110,8 @@ var ListMine = contract.Method[struct{}, List[Org]]{Name: "org.list_mine", Idemp
 var Get = contract.Method[struct{}, Org]{Name: "org.get", Idempotent: true,
 	Callers: []contract.Caller{contract.Gateway}}
 
-// Rename describes the method org.rename. See [Service.Rename] for what it does.
-var Rename = contract.Method[RenameRequest, Org]{Name: "org.rename", Idempotent: true,
+// Update describes the method org.update. See [Service.Update] for what it does.
+var Update = contract.Method[UpdateRequest, Org]{Name: "org.update", Idempotent: true,
 	Callers: []contract.Caller{contract.Gateway}}
 
 // Delete describes the method org.delete. See [Service.Delete] for what it does.
@@ -146,10 +150,11 @@ var methods = []contract.Described{
 	AddMember,
 	DropMember,
 	ChangeHosts,
+	SetSecondFactor,
 	Create,
 	ListMine,
 	Get,
-	Rename,
+	Update,
 	Delete,
 	GetErasure,
 	ListAll,

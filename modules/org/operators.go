@@ -19,6 +19,9 @@ type Operators interface {
 	// ChangeHosts adds and removes host names, and returns all that the organisation then has. Errors: Conflict "host_taken".
 	//holon:callers=node
 	ChangeHosts(ctx context.Context, r HostsRequest) (List[string], error)
+	// SetSecondFactor sets whether the members must sign in with a second factor.
+	//holon:idempotent callers=node
+	SetSecondFactor(ctx context.Context, r SecondFactorRequest) (struct{}, error)
 }
 
 // ShowRequest names an organisation. Cursor is the NextCursor of the page before.
@@ -34,6 +37,8 @@ type Details struct {
 	Hosts      []string `json:"hosts"`
 	Members    []Member `json:"members"`
 	NextCursor string   `json:"next_cursor,omitempty"`
+
+	RequireSecondFactor bool `json:"require_second_factor"`
 }
 
 // CreateForRequest describes a new organisation. Owner is like PersonRequest.Person, and gets Roles besides the role owner.
@@ -55,4 +60,10 @@ type HostsRequest struct {
 	Org    string   `json:"org"`
 	Add    []string `json:"add,omitempty"`
 	Remove []string `json:"remove,omitempty"`
+}
+
+// SecondFactorRequest says whether an organisation requires a second factor from now on.
+type SecondFactorRequest struct {
+	Org        string `json:"org"`
+	IsRequired bool   `json:"required"`
 }

@@ -6,8 +6,9 @@ import (
 	"holon/transport/contract"
 )
 
-// Service has the methods for organisations. Get, Rename and Delete work on the context's organisation, as do the methods of [Members],
+// Service has the methods for organisations. Get, Update and Delete work on the context's organisation, as do the methods of [Members],
 // [Invitations] and [Keys]. They fail with NotFound for a caller who is no member, and with PermissionDenied for one who lacks the role.
+// If the organisation requires a second factor, a member who has signed in without one gets PermissionDenied "second_factor_required".
 type Service interface {
 	// Create makes an organisation whose owner is the caller. Errors: Conflict "too_many_orgs"; Exhausted "daily_limit".
 	Create(ctx context.Context, r CreateRequest) (Org, error)
@@ -17,9 +18,10 @@ type Service interface {
 	// Get returns the organisation to a member.
 	//holon:idempotent
 	Get(ctx context.Context, r struct{}) (Org, error)
-	// Rename changes the name, for an admin. The host names stay.
+	// Update changes the organisation, for an admin. The host names stay. Only an admin who has signed in with a second factor can change
+	// whether one is required.
 	//holon:idempotent
-	Rename(ctx context.Context, r RenameRequest) (Org, error)
+	Update(ctx context.Context, r UpdateRequest) (Org, error)
 	// Delete ends all access, and begins to erase the organisation in every module, for an owner. A refusal changes nothing.
 	Delete(ctx context.Context, r struct{}) (Erasure, error)
 	// GetErasure returns the state of an erasure to the person who has deleted the organisation, and NotFound to all others.
@@ -36,6 +38,8 @@ type Org struct {
 	Name  string   `json:"name"`
 	Roles []string `json:"roles" doc:"Your roles in it."`
 	Hosts []string `json:"hosts" doc:"Its host names."`
+
+	RequireSecondFactor bool `json:"require_second_factor" doc:"Whether members must sign in with a second factor."`
 }
 
 // Summary is an organisation in the list of all.
@@ -62,9 +66,10 @@ type CreateRequest struct {
 	Once contract.Once `json:"once"`
 }
 
-// RenameRequest has an organisation's new name.
-type RenameRequest struct {
-	Name string `json:"name" minLength:"1" maxLength:"100"`
+// UpdateRequest has the changes to an organisation. A nil field stays as it is.
+type UpdateRequest struct {
+	Name                *string `json:"name,omitempty" minLength:"1" maxLength:"100"`
+	RequireSecondFactor *bool   `json:"require_second_factor,omitempty" doc:"Whether members must sign in with a second factor."`
 }
 
 // Erasure is the state of a deleted organisation's data.

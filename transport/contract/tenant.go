@@ -16,6 +16,8 @@ type TenantRule struct {
 	Roles []string
 	// IsOpen also admits callers who are no members, and anonymous ones on a public route.
 	IsOpen bool
+	// IgnoresRefusal also admits a member for whom the directory has a web.Membership.Refusal. It is for a route by which they can leave.
+	IgnoresRefusal bool
 }
 
 // HasRole reports whether the caller has one of the roles in the context's tenant. v must be the value of modules.TenantDirectory.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"holon/transport/contract"
+	"holon/transport/status"
 )
 
 // TenantDirectory tells the gateway which tenants exist and who their members are, for the routes with a [contract.TenantRule]. T is the
@@ -34,9 +35,12 @@ type TenantQuery struct {
 	Rule   contract.TenantRule
 }
 
-// Membership is a tenant, and what the caller is there. Roles counts only if IsMember is true.
+// Membership is a tenant, and what the caller is there. Roles and Refusal count only if IsMember is true.
 type Membership[T any] struct {
 	Tenant   T
 	IsMember bool
 	Roles    []string
+	// Refusal is the response to a member who does not meet a demand of the tenant, such as a second factor. Give it the code
+	// status.PermissionDenied. An open rule treats that member as an outsider instead.
+	Refusal *status.Error
 }

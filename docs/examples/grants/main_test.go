@@ -82,7 +82,7 @@ type people struct{ applicant, reviewer, owner person }
 func found(t *testing.T, n *modulestest.Node, name, email string, funds ...budget.AddFundRequest) person {
 	t.Helper()
 	owner := person{t, n, n.NewOrg(t, email)}
-	decode[org.Org](t, owner.do("PATCH /orgs/"+owner.Org, org.RenameRequest{Name: name}), http.StatusOK)
+	decode[org.Org](t, owner.do("PATCH /orgs/"+owner.Org, org.UpdateRequest{Name: &name}), http.StatusOK)
 	for _, fund := range funds {
 		decode[budget.Fund](t, owner.do("POST funds", fund), http.StatusCreated)
 	}

@@ -21,7 +21,7 @@ const personHelp = "PERSON is the address or the ID of an account, or ISSUER|SUB
 func newOrgCommand(e program.CommandEnvironment) *cobra.Command {
 	c := cmdutil.CommandGroup(&cobra.Command{Use: "org", Short: "manage organisations, their members and their host names"},
 		newOrgListCommand(e), newOrgShowCommand(e), newOrgCreateCommand(e),
-		newOrgAddCommand(e), newOrgRemoveCommand(e), newOrgHostsCommand(e))
+		newOrgAddCommand(e), newOrgRemoveCommand(e), newOrgHostsCommand(e), newOrgSecondFactorCommand(e))
 	if !e.Program.HasOrgModule() {
 		return cmdutil.Disable(c, "needs holon's module org, which this program does not have: add orgfx.Module() to its modules")
 	}
@@ -98,7 +98,8 @@ func fetchOrg(post postFunc, args []string) (all org.Details, err error) {
 }
 
 func writeOrg(w io.Writer, o org.Details) error {
-	if _, err := fmt.Fprintf(w, "%s (%s)\nhost names: %s\n\n", o.Name, o.ID, joinOrNone(o.Hosts)); err != nil {
+	requirement := cmdutil.TextIf(o.RequireSecondFactor, "members need a second factor\n")
+	if _, err := fmt.Fprintf(w, "%s (%s)\nhost names: %s\n%s\n", o.Name, o.ID, joinOrNone(o.Hosts), requirement); err != nil {
 		return err
 	}
 	table := terminal.NewTable("MEMBER", "EMAIL", "ROLES")
@@ -159,6 +160,25 @@ func newOrgHostsCommand(e program.CommandEnvironment) *cobra.Command {
 		return hosts, err
 	}, func(w io.Writer, hosts org.List[string]) error {
 		_, err := fmt.Fprintf(w, "host names: %s\n", joinOrNone(hosts.Items))
+		return err
+	})
+}
+
+func newOrgSecondFactorCommand(e program.CommandEnvironment) *cobra.Command {
+	c := &cobra.Command{
+		Use: "require-second-factor ID", Short: "admit only members who have signed in with a second factor, within 5 s on all nodes",
+		Example: "  holon org require-second-factor ID --off",
+	}
+	isOff := c.Flags().Bool("off", false, "admit members without a second factor again")
+	return newOrgSubcommand(e, c, func(post postFunc, args []string) (org.SecondFactorRequest, error) {
+		r := org.SecondFactorRequest{Org: args[0], IsRequired: !*isOff}
+		return r, post(r, &struct{}{})
+	}, func(w io.Writer, r org.SecondFactorRequest) error {
+		text := "members need no second factor"
+		if r.IsRequired {
+			text = "members need a second factor; this takes effect everywhere within 5 s"
+		}
+		_, err := fmt.Fprintln(w, text)
 		return err
 	})
 }

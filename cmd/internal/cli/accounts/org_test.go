@@ -34,6 +34,11 @@ func TestOrgCommands(t *testing.T) {
 	url := gateway.URL + "/orgs/" + north.ID
 	require.Contains(t, send(t, http.MethodPost, url+"/invitations", ada, `{"email":"cy@example.com"}`)["hint"], "set org.url")
 	require.Equal(t, "North", send(t, http.MethodGet, url, bo, "")["name"])
+	require.Contains(t, run("require-second-factor", north.ID), "members need a second factor")
+	require.Contains(t, run("show", north.ID), "members need a second factor")
+	require.Equal(t, "second_factor_required", send(t, http.MethodGet, url, bo, "")["code"])
+	require.Equal(t, "members need no second factor\n", run("require-second-factor", north.ID, "--off"))
+	require.Equal(t, "North", send(t, http.MethodGet, url, bo, "")["name"])
 	require.Contains(t, run("remove", north.ID, "bo@example.com"), "is no longer a member")
 	require.Equal(t, "tenant_not_found", send(t, http.MethodGet, url, bo, "")["code"])
 }

@@ -22,6 +22,8 @@ func (h OrgHandler) mount(mux *http.ServeMux, auth *Auth) {
 		"add":    moduleCommand("org", h.Operators, org.Operators.AddMember),
 		"remove": moduleCommand("org", h.Operators, org.Operators.DropMember),
 		"hosts":  moduleCommand("org", h.Operators, org.Operators.ChangeHosts),
+
+		"require-second-factor": moduleCommand("org", h.Operators, org.Operators.SetSecondFactor),
 	} {
 		mux.HandleFunc("POST /org/"+name, auth.commandHandler("org "+name, command))
 	}

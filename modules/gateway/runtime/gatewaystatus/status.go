@@ -66,6 +66,8 @@ type TenantRule struct {
 	ByHost bool     `json:"by_host,omitempty"`
 	Roles  []string `json:"roles,omitempty"`
 	IsOpen bool     `json:"open,omitempty"`
+
+	IgnoresRefusal bool `json:"ignores_refusal,omitempty"`
 }
 
 // AddTo adds the rule to a text that says who may use a route. r may be nil.

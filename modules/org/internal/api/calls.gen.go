@@ -55,10 +55,11 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(org.AddMember, impl.AddMember),
 		rpc.Handle(org.DropMember, impl.DropMember),
 		rpc.Handle(org.ChangeHosts, impl.ChangeHosts),
+		rpc.Handle(org.SetSecondFactor, impl.SetSecondFactor),
 		rpc.Handle(org.Create, impl.Create),
 		rpc.Handle(org.ListMine, impl.ListMine),
 		rpc.Handle(org.Get, impl.Get),
-		rpc.Handle(org.Rename, impl.Rename),
+		rpc.Handle(org.Update, impl.Update),
 		rpc.Handle(org.Delete, impl.Delete),
 		rpc.Handle(org.GetErasure, impl.GetErasure),
 		rpc.Handle(org.ListAll, impl.ListAll),
@@ -90,10 +91,11 @@ func NewClient(link rpc.Link) org.Service {
 		callAddMember:              rpc.Bind(link, org.AddMember),
 		callDropMember:             rpc.Bind(link, org.DropMember),
 		callChangeHosts:            rpc.Bind(link, org.ChangeHosts),
+		callSetSecondFactor:        rpc.Bind(link, org.SetSecondFactor),
 		callCreate:                 rpc.Bind(link, org.Create),
 		callListMine:               rpc.Bind(link, org.ListMine),
 		callGet:                    rpc.Bind(link, org.Get),
-		callRename:                 rpc.Bind(link, org.Rename),
+		callUpdate:                 rpc.Bind(link, org.Update),
 		callDelete:                 rpc.Bind(link, org.Delete),
 		callGetErasure:             rpc.Bind(link, org.GetErasure),
 		callListAll:                rpc.Bind(link, org.ListAll),
@@ -123,10 +125,11 @@ type generatedClient struct {
 	callAddMember              func(context.Context, org.PersonRequest) (org.Member, error)
 	callDropMember             func(context.Context, org.PersonRequest) (org.Member, error)
 	callChangeHosts            func(context.Context, org.HostsRequest) (org.List[string], error)
+	callSetSecondFactor        func(context.Context, org.SecondFactorRequest) (struct{}, error)
 	callCreate                 func(context.Context, org.CreateRequest) (org.Org, error)
 	callListMine               func(context.Context, struct{}) (org.List[org.Org], error)
 	callGet                    func(context.Context, struct{}) (org.Org, error)
-	callRename                 func(context.Context, org.RenameRequest) (org.Org, error)
+	callUpdate                 func(context.Context, org.UpdateRequest) (org.Org, error)
 	callDelete                 func(context.Context, struct{}) (org.Erasure, error)
 	callGetErasure             func(context.Context, org.Ref) (org.Erasure, error)
 	callListAll                func(context.Context, contract.PageRequest) (contract.Page[org.Summary], error)
@@ -220,6 +223,10 @@ func (c *generatedClient) ChangeHosts(ctx context.Context, r org.HostsRequest) (
 	return c.callChangeHosts(ctx, r)
 }
 
+func (c *generatedClient) SetSecondFactor(ctx context.Context, r org.SecondFactorRequest) (struct{}, error) {
+	return c.callSetSecondFactor(ctx, r)
+}
+
 func (c *generatedClient) Create(ctx context.Context, r org.CreateRequest) (org.Org, error) {
 	return c.callCreate(ctx, r)
 }
@@ -232,8 +239,8 @@ func (c *generatedClient) Get(ctx context.Context, r struct{}) (org.Org, error) 
 	return c.callGet(ctx, r)
 }
 
-func (c *generatedClient) Rename(ctx context.Context, r org.RenameRequest) (org.Org, error) {
-	return c.callRename(ctx, r)
+func (c *generatedClient) Update(ctx context.Context, r org.UpdateRequest) (org.Org, error) {
+	return c.callUpdate(ctx, r)
 }
 
 func (c *generatedClient) Delete(ctx context.Context, r struct{}) (org.Erasure, error) {

@@ -35,8 +35,9 @@ func addOrgRoutes(a *web.API, s org.Service, d *directory.Directory) {
 	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orgs", ID: "list-orgs", Summary: "List your organisations"}, s.ListMine)
 	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orgs/{org}", ID: "get-org", Summary: "Read an organisation",
 		Tenant: org.InPath()}, s.Get)
-	web.Bind(a, web.Route{Method: http.MethodPatch, Path: "/orgs/{org}", ID: "rename-org", Summary: "Rename an organisation",
-		Tenant: org.InPath(org.Admin)}, s.Rename)
+	web.Bind(a, web.Route{Method: http.MethodPatch, Path: "/orgs/{org}", ID: "update-org", Summary: "Change an organisation",
+		About:  "To change require_second_factor, you must have signed in with a second factor.",
+		Tenant: org.InPath(org.Admin)}, changingAccess(d, s.Update))
 	web.Bind(a, web.Route{Method: http.MethodDelete, Path: "/orgs/{org}", ID: "delete-org", Summary: "Delete an organisation",
 		About:  "Ends all access, and begins to erase the organisation's data in every module. That cannot be undone.",
 		Tenant: org.InPath(org.Owner), Status: http.StatusAccepted, Codes: conflict}, changingAccess(d, s.Delete))
@@ -45,6 +46,8 @@ func addOrgRoutes(a *web.API, s org.Service, d *directory.Directory) {
 }
 
 func addMemberRoutes(a *web.API, s org.Members, d *directory.Directory) {
+	evenWithoutFactor := org.InPath()
+	evenWithoutFactor.IgnoresRefusal = true
 	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orgs/{org}/members", ID: "list-org-members", Summary: "List the members",
 		Tenant: org.InPath()}, s.ListMembers)
 	web.Bind(a, web.Route{Method: http.MethodPut, Path: "/orgs/{org}/members/{user}/roles", ID: "set-org-roles",
@@ -52,7 +55,7 @@ func addMemberRoutes(a *web.API, s org.Members, d *directory.Directory) {
 		Tenant: org.InPath(org.Admin), Status: http.StatusNoContent, Codes: refused}, changingAccess(d, s.SetRoles))
 	web.Bind(a, web.Route{Method: http.MethodDelete, Path: "/orgs/{org}/members/{user}", ID: "remove-org-member",
 		Summary: "Remove a member, or leave", About: "For admins, and for the member. Only an owner can remove an owner.",
-		Tenant: org.InPath(), Status: http.StatusNoContent, Codes: refused}, changingAccess(d, s.RemoveMember))
+		Tenant: evenWithoutFactor, Status: http.StatusNoContent, Codes: refused}, changingAccess(d, s.RemoveMember))
 	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/orgs/{org}/ownership", ID: "transfer-org", Summary: "Hand over the ownership",
 		About:  "The member becomes an owner, and you become an admin.",
 		Tenant: org.InPath(org.Owner), Status: http.StatusNoContent, Codes: notFound}, changingAccess(d, s.TransferOwnership))

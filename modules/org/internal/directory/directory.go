@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holon/modules/org"
+	"holon/modules/org/internal/secondfactor"
 	"holon/modules/org/internal/secret"
 	"holon/transport/contract"
 	"holon/transport/web"
@@ -62,7 +63,8 @@ func (d *Directory) Find(ctx context.Context, q web.TenantQuery) (web.Membership
 	return m, nil
 }
 
-// membershipOf applies two rules to the stored roles: a key is never an admin or an owner, and an owner is an admin too.
+// membershipOf applies the rules that depend on how the caller has signed in, which a cached result cannot know. A key is never an admin
+// or an owner, an owner is an admin too, and a person may need a second factor.
 func membershipOf(caller contract.Principal, a org.Access) web.Membership[string] {
 	roles := slices.Clone(a.Roles)
 	switch {
@@ -71,10 +73,17 @@ func membershipOf(caller contract.Principal, a org.Access) web.Membership[string
 	case slices.Contains(roles, org.Owner) && !slices.Contains(roles, org.Admin):
 		roles = append(roles, org.Admin)
 	}
-	return web.Membership[string]{Tenant: a.Org, IsMember: a.IsMember, Roles: roles}
+	m := web.Membership[string]{Tenant: a.Org, IsMember: a.IsMember, Roles: roles}
+	if a.RequireSecondFactor && secondfactor.IsMissing(caller) {
+		m.Refusal = secondfactor.ErrRequired
+	}
+	return m
 }
 
 func admits(rule contract.TenantRule, m web.Membership[string]) bool {
+	if m.Refusal != nil && !rule.IgnoresRefusal {
+		return rule.IsOpen
+	}
 	hasRole := slices.ContainsFunc(rule.Roles, func(role string) bool { return slices.Contains(m.Roles, role) })
 	return rule.IsOpen || hasRole || (m.IsMember && len(rule.Roles) == 0)
 }

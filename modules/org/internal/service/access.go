@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holon/modules/org"
+	"holon/modules/org/internal/secondfactor"
 	"holon/modules/org/internal/secret"
 	"holon/modules/user"
 	"holon/transport/contract"
@@ -21,25 +22,37 @@ var (
 	errNoUser = status.New(status.Unauthenticated, "", "this needs a user who has signed in")
 )
 
-// callerRoles returns the caller's present roles in the context's organisation. It fails for a caller who is no member.
+// callerRoles returns the caller's present roles in the context's organisation. It fails for a caller who is no member, or who lacks a
+// second factor that the organisation requires.
 func (s *Service) callerRoles(ctx context.Context) (roleSet, error) {
+	roles, lacksFactor, err := s.callerMembership(ctx)
+	if lacksFactor {
+		return nil, secondfactor.ErrRequired
+	}
+	return roles, err
+}
+
+// callerMembership is like callerRoles, but only reports a missing second factor.
+func (s *Service) callerMembership(ctx context.Context) (roles roleSet, lacksFactor bool, err error) {
 	id, err := org.Current.Of(ctx)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	p := contract.PrincipalOf(ctx)
 	if p.Module() {
-		return roleSet{org.Owner}, s.requireOrg(ctx)
+		return roleSet{org.Owner}, false, s.requireOrg(ctx)
 	}
-	query := `SELECT m.roles FROM members m JOIN orgs o ON o.org = m.org WHERE o.org = $1 AND m.person = $2 AND NOT o.is_deleted`
+	query := `SELECT m.roles, o.require_second_factor FROM members m JOIN orgs o ON o.org = m.org
+		WHERE o.org = $1 AND m.person = $2 AND NOT o.is_deleted`
 	caller := p.Subject
 	if secret.IsOrgKey(p) {
-		query = `SELECT k.roles FROM api_keys k JOIN orgs o ON o.org = k.org WHERE o.org = $1 AND k.id = $2 AND NOT o.is_deleted`
+		query = `SELECT k.roles, o.require_second_factor FROM api_keys k JOIN orgs o ON o.org = k.org
+			WHERE o.org = $1 AND k.id = $2 AND NOT o.is_deleted`
 		caller = p.Key
 	}
-	var roles roleSet
-	err = s.db.QueryRowContext(ctx, query, id, caller).Scan(&roles)
-	return usableBy(p, roles), ifNoRows(err, errOrgNotFound)
+	var isRequired bool
+	err = s.db.QueryRowContext(ctx, query, id, caller).Scan(&roles, &isRequired)
+	return usableBy(p, roles), isRequired && secondfactor.IsMissing(p), ifNoRows(err, errOrgNotFound)
 }
 
 // usableBy returns those of a member's roles that a principal may use. A key is never an admin.

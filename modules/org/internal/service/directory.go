@@ -23,12 +23,13 @@ func (s *Service) FindAccess(ctx context.Context, r org.AccessQuery) (a org.Acce
 		return a, errOrgNotFound
 	}
 	err = s.db.QueryRowContext(org.Current.All(ctx), `
-		SELECT o.org, m.person IS NOT NULL OR k.id IS NOT NULL, coalesce(m.roles, k.roles, ''), c.seq, c.mark
+		SELECT o.org, m.person IS NOT NULL OR k.id IS NOT NULL, coalesce(m.roles, k.roles, ''), o.require_second_factor, c.seq, c.mark
 		FROM orgs o`+joinLastChange+`
 		LEFT JOIN members m ON m.org = o.org AND m.person = $4
 		LEFT JOIN api_keys k ON k.org = o.org AND k.id = $5
 		WHERE o.org = coalesce((SELECT org FROM hosts WHERE host = $2), (SELECT org FROM orgs WHERE label = $3), $1) AND NOT o.is_deleted`,
-		r.Org, r.Host, s.labelOf(r.Host), r.User, r.Key).Scan(&a.Org, &a.IsMember, scanRoles(&a.Roles), &a.Position.Seq, &a.Position.Mark)
+		r.Org, r.Host, s.labelOf(r.Host), r.User, r.Key).
+		Scan(&a.Org, &a.IsMember, scanRoles(&a.Roles), &a.RequireSecondFactor, &a.Position.Seq, &a.Position.Mark)
 	return a, ifNoRows(err, errOrgNotFound)
 }
 

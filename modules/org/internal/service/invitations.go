@@ -174,7 +174,8 @@ func (s *Service) AcceptInvitation(ctx context.Context, r org.TokenRequest) (joi
 		if err := s.useInvitation(ctx, offer, person); err != nil {
 			return err
 		}
-		joined, err = s.Get(ctx, struct{}{})
+		joined, err = s.readOrg(ctx) // not Get, because joining needs no second factor
+		joined.Roles = offer.Roles
 		return err
 	})
 	return joined, err

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"holon/modules/org"
+	"holon/modules/org/internal/secondfactor"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/transport/contract"
@@ -71,12 +72,15 @@ func (s *Service) SetRoles(ctx context.Context, r org.SetRolesRequest) (struct{}
 // RemoveMember implements org.Members.
 func (s *Service) RemoveMember(ctx context.Context, r org.RemoveMemberRequest) (struct{}, error) {
 	return struct{}{}, s.transact(ctx, func(ctx context.Context) error {
-		caller, err := s.callerRoles(ctx)
+		caller, lacksFactor, err := s.callerMembership(ctx)
 		if err != nil {
 			return err
 		}
 		p := contract.PrincipalOf(ctx)
 		isLeaving := p.Subject == r.User && p.Key == ""
+		if !isLeaving && lacksFactor {
+			return secondfactor.ErrRequired
+		}
 		if !isLeaving && !caller.isAdmin() {
 			return errNotAdmin
 		}

@@ -63,7 +63,9 @@ func (s *Service) Show(ctx context.Context, r org.ShowRequest) (org.Details, err
 		return org.Details{}, err
 	}
 	page, err := s.readMembers(ctx, contract.PageRequest{Limit: contract.MaxPageLimit, Cursor: r.Cursor})
-	return org.Details{ID: o.ID, Name: o.Name, Hosts: o.Hosts, Members: page.Items, NextCursor: page.NextCursor}, err
+	return org.Details{
+		ID: o.ID, Name: o.Name, Hosts: o.Hosts, RequireSecondFactor: o.RequireSecondFactor, Members: page.Items, NextCursor: page.NextCursor,
+	}, err
 }
 
 // CreateFor implements org.Operators.
@@ -126,4 +128,9 @@ func (s *Service) DropMember(ctx context.Context, r org.PersonRequest) (org.Memb
 		}
 		return s.removeMember(ctx, m.User, roles)
 	})
+}
+
+// SetSecondFactor implements org.Operators.
+func (s *Service) SetSecondFactor(ctx context.Context, r org.SecondFactorRequest) (struct{}, error) {
+	return struct{}{}, s.asOperator(ctx, r.Org, func(ctx context.Context) error { return s.setSecondFactor(ctx, r.Org, r.IsRequired) })
 }

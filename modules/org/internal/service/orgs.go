@@ -9,6 +9,7 @@ import (
 	"uuid"
 
 	"holon/modules/org"
+	"holon/modules/org/internal/secondfactor"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/user"
@@ -77,7 +78,7 @@ func (s *Service) requireRoomForOrg(ctx context.Context, person string) error {
 // ListMine implements org.Service.
 func (s *Service) ListMine(ctx context.Context, _ struct{}) (org.List[org.Org], error) {
 	p := contract.PrincipalOf(ctx)
-	orgs, err := s.selectOrgs(org.Current.All(ctx), `SELECT o.org, o.name, o.label, m.roles, h.host
+	orgs, err := s.selectOrgs(org.Current.All(ctx), `SELECT o.org, o.name, o.label, o.require_second_factor, m.roles, h.host
 		FROM members m JOIN orgs o ON o.org = m.org LEFT JOIN hosts h ON h.org = o.org
 		WHERE m.person = $1 AND NOT o.is_deleted ORDER BY o.org, h.host`, p.Subject)
 	for i, o := range orgs {
@@ -100,8 +101,8 @@ func (s *Service) Get(ctx context.Context, _ struct{}) (org.Org, error) {
 
 // readOrg returns the context's organisation, without roles.
 func (s *Service) readOrg(ctx context.Context) (org.Org, error) {
-	orgs, err := s.selectOrgs(ctx,
-		`SELECT o.org, o.name, o.label, '', h.host FROM orgs o LEFT JOIN hosts h ON h.org = o.org WHERE NOT o.is_deleted ORDER BY h.host`)
+	orgs, err := s.selectOrgs(ctx, `SELECT o.org, o.name, o.label, o.require_second_factor, '', h.host
+		FROM orgs o LEFT JOIN hosts h ON h.org = o.org WHERE NOT o.is_deleted ORDER BY h.host`)
 	if len(orgs) == 0 {
 		return org.Org{}, cmp.Or[error](err, errOrgNotFound)
 	}
@@ -115,7 +116,9 @@ func (s *Service) selectOrgs(ctx context.Context, query string, args ...any) (or
 		label string
 		host  *string
 	}
-	fields := func(r *row) []any { return []any{&r.ID, &r.Name, &r.label, scanRoles(&r.Roles), &r.host} }
+	fields := func(r *row) []any {
+		return []any{&r.ID, &r.Name, &r.label, &r.RequireSecondFactor, scanRoles(&r.Roles), &r.host}
+	}
 	rows, err := storage.Select(ctx, s.db, fields, query, args...)
 	for i, r := range rows {
 		if i == 0 || r.ID != rows[i-1].ID {
@@ -132,22 +135,47 @@ func (s *Service) selectOrgs(ctx context.Context, query string, args ...any) (or
 	return orgs, err
 }
 
-// Rename implements org.Service.
-func (s *Service) Rename(ctx context.Context, r org.RenameRequest) (o org.Org, err error) {
+// Update implements org.Service.
+func (s *Service) Update(ctx context.Context, r org.UpdateRequest) (o org.Org, err error) {
 	err = s.asAdmin(ctx, func(ctx context.Context, _ roleSet) (err error) {
-		if err := validateName(r.Name); err != nil {
+		if o, err = s.Get(ctx, struct{}{}); err != nil {
 			return err
 		}
-		if o, err = s.Get(ctx, struct{}{}); err != nil || o.Name == r.Name {
-			return err
+		if r.Name != nil && *r.Name != o.Name {
+			o.Name = *r.Name
+			if err := s.rename(ctx, o.ID, o.Name); err != nil {
+				return err
+			}
 		}
-		o.Name = r.Name
-		if err := s.exec(ctx, `UPDATE orgs SET name = $1`, r.Name); err != nil {
-			return err
+		if r.RequireSecondFactor == nil || *r.RequireSecondFactor == o.RequireSecondFactor {
+			return nil
 		}
-		return s.outbox.Publish(ctx, org.WasRenamed.Fact(org.Changed{ID: o.ID}))
+		if secondfactor.IsMissing(contract.PrincipalOf(ctx)) { // the admin would be locked out too
+			return secondfactor.ErrRequired
+		}
+		o.RequireSecondFactor = *r.RequireSecondFactor
+		return s.setSecondFactor(ctx, o.ID, o.RequireSecondFactor)
 	})
 	return o, err
+}
+
+func (s *Service) rename(ctx context.Context, id, name string) error {
+	if err := validateName(name); err != nil {
+		return err
+	}
+	if err := s.exec(ctx, `UPDATE orgs SET name = $1`, name); err != nil {
+		return err
+	}
+	return s.outbox.Publish(ctx, org.WasRenamed.Fact(org.Changed{ID: id}))
+}
+
+func (s *Service) setSecondFactor(ctx context.Context, id string, isRequired bool) error {
+	changed, err := s.selectTexts(ctx,
+		`UPDATE orgs SET require_second_factor = $1 WHERE require_second_factor <> $1 RETURNING org`, isRequired)
+	if err != nil || len(changed) == 0 {
+		return err
+	}
+	return s.publishChange(ctx, org.SecondFactorWasSet.Fact(org.Changed{ID: id}))
 }
 
 var allOrgs = contract.List[org.Summary, string]{Name: "orgs", Key: func(o org.Summary) string { return o.ID }}

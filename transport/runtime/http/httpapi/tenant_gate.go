@@ -38,11 +38,12 @@ type Membership struct {
 	Tenant   tenancy.Tenant
 	IsMember bool
 	Roles    []string
+	Refusal  *status.Error
 }
 
 // TenantRuleOrNil returns nil for the zero rule.
 func TenantRuleOrNil(rule contract.TenantRule) *contract.TenantRule {
-	if rule.Param == "" && !rule.ByHost && len(rule.Roles) == 0 && !rule.IsOpen {
+	if rule.Param == "" && !rule.ByHost && len(rule.Roles) == 0 && !rule.IsOpen && !rule.IgnoresRefusal {
 		return nil
 	}
 	return &rule
@@ -115,7 +116,7 @@ var (
 	errTenantUnchecked = status.New(status.Unavailable, "tenant_unchecked", "the caller's access to the tenant cannot be checked now")
 )
 
-// find looks up a tenant. Its errors never have the directory's text, which might say that the tenant exists.
+// find looks up a tenant. Only a member's error can have the directory's text, which might say that the tenant exists.
 func (g *TenantGate) find(ctx context.Context, q TenantQuery) (Membership, error) {
 	if q.Name == "" && q.Host == "" {
 		return Membership{}, errTenantNotFound
@@ -132,8 +133,12 @@ func (g *TenantGate) find(ctx context.Context, q TenantQuery) (Membership, error
 		return Membership{}, g.outageError(ctx, err)
 	case !m.IsMember || q.Caller.Anonymous():
 		return Membership{Tenant: m.Tenant}, nil
+	case m.Refusal == nil || q.Rule.IgnoresRefusal:
+		return m, nil
+	case q.Rule.IsOpen:
+		return Membership{Tenant: m.Tenant}, nil
 	}
-	return m, nil
+	return Membership{}, m.Refusal
 }
 
 // outageError returns the client's error for a call of the directory that has not decided. It logs a cause that may be a bug.
