@@ -110,6 +110,30 @@ var SetPassword = contract.Method[SetPasswordRequest, User]{Name: "user.set_pass
 var FindProfiles = contract.Method[ProfilesRequest, ProfileList]{Name: "user.find_profiles", Idempotent: true,
 	Callers: []contract.Caller{"org"}}
 
+// BeginWithProvider describes the method user.begin_with_provider. See [Providers.BeginWithProvider] for what it does.
+var BeginWithProvider = contract.Method[BeginWithProviderRequest, ProviderChallenge]{Name: "user.begin_with_provider", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
+// ReturnFromProvider describes the method user.return_from_provider. See [Providers.ReturnFromProvider] for what it does.
+var ReturnFromProvider = contract.Method[ProviderCallback, ProviderRedirect]{Name: "user.return_from_provider", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
+// SignInWithProvider describes the method user.sign_in_with_provider. See [Providers.SignInWithProvider] for what it does.
+var SignInWithProvider = contract.Method[ProviderSignInRequest, Session]{Name: "user.sign_in_with_provider",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// LinkIdentity describes the method user.link_identity. See [Providers.LinkIdentity] for what it does.
+var LinkIdentity = contract.Method[ProviderProof, Identity]{Name: "user.link_identity",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// ListIdentities describes the method user.list_identities. See [Providers.ListIdentities] for what it does.
+var ListIdentities = contract.Method[ListIdentitiesRequest, IdentityList]{Name: "user.list_identities", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
+// UnlinkIdentity describes the method user.unlink_identity. See [Providers.UnlinkIdentity] for what it does.
+var UnlinkIdentity = contract.Method[UnlinkIdentityRequest, Session]{Name: "user.unlink_identity",
+	Callers: []contract.Caller{contract.Gateway}}
+
 // ListRevocations describes the method user.list_revocations. See [Revocations.ListRevocations] for what it does.
 var ListRevocations = contract.Method[ListRevocationsRequest, RevocationPage]{Name: "user.list_revocations", Idempotent: true,
 	Callers: []contract.Caller{contract.Gateway}}
@@ -218,6 +242,12 @@ var methods = []contract.Described{
 	ChangePassword,
 	SetPassword,
 	FindProfiles,
+	BeginWithProvider,
+	ReturnFromProvider,
+	SignInWithProvider,
+	LinkIdentity,
+	ListIdentities,
+	UnlinkIdentity,
 	ListRevocations,
 	SetRoles,
 	Refresh,

@@ -17,6 +17,7 @@ import (
 	"holon/modules/user/internal/api"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links"
+	"holon/modules/user/internal/providers"
 	"holon/modules/user/internal/store"
 	"holon/transport/capacity"
 	"holon/transport/contract"
@@ -37,8 +38,8 @@ func With(o Options) modules.Module {
 	}
 	m := modules.New(user.Contract, database, store.New, newCore, o.newSender(), newMailQueue, newLinkService, newSites,
 		func() Options { return o },
-		func(c *core.Core, l *links.Service) (contractImplementation, *core.OrderTotals) {
-			return contractImplementation{c, l}, c.OrderTotals
+		func(c *core.Core, l *links.Service, p *providers.Service) (contractImplementation, *core.OrderTotals) {
+			return contractImplementation{c, l, p}, c.OrderTotals
 		},
 		func(c *core.Core) (*core.SignIns, *core.Tickets) { return c.SignIns, c.Tickets },
 		modules.About("accounts, sign-in, API keys and the keys of access tokens"),
@@ -55,6 +56,7 @@ func With(o Options) modules.Module {
 		modules.ProvideState(func(c *core.Core) events.StateProvider { return c.CurrentState }),
 		modules.Run(newSigningKeyInitializer),
 		modules.Run(newMailRunner),
+		newProviders, modules.Run(newProviderRunner),
 		// In a program with the example shop, the module counts each user's orders. A repeated event changes nothing.
 		modules.Subscribe(contract.Subscriber{Name: "user.orders", Replayable: true, Optional: true},
 			modules.On(order.WasCreated, (*core.OrderTotals).OrderChanged),
@@ -70,10 +72,11 @@ func With(o Options) modules.Module {
 // addRoutes shows the order totals of accounts only in a program with the example shop.
 func addRoutes(a *web.API, program kernel.Placement, service user.Service, sessions user.Sessions, passwords user.Passwords,
 	roles user.Roles, links user.Links, checker user.LinkChecker, support user.Support, devices user.Devices, owners org.Owners,
+	providers user.Providers,
 ) {
 	clients := api.Clients{
 		Service: service, Sessions: sessions, Passwords: passwords, Roles: roles,
-		Links: links, LinkChecker: checker, Support: support, Devices: devices, Owners: owners,
+		Links: links, LinkChecker: checker, Support: support, Devices: devices, Owners: owners, Providers: providers,
 	}
 	if kernel.IsPublished(program.All, order.WasCreated) {
 		api.AddRoutesWithOrders(a, clients)
@@ -87,6 +90,7 @@ func addRoutes(a *web.API, program kernel.Placement, service user.Service, sessi
 type contractImplementation struct {
 	*core.Core
 	*links.Service
+	user.Providers
 }
 
 func newCore(s core.Stores, mails *links.Queue, db *moduledb.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer,

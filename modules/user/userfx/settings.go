@@ -31,6 +31,10 @@ type Settings struct {
 	RequireSecondFactor bool          `yaml:"require_second_factor" help:"make each user set up a second factor at the next sign-in; sessions without one end at their next refresh"`
 	RecentSignIn        time.Duration `yaml:"recent_sign_in" help:"how long after a sign-in a user may change the address or a factor, or delete the account; 1m to 1h"`
 
+	Providers       []ProviderSettings `yaml:"providers" help:"identity providers through which users can sign in; each needs preset or issuer, and client_id"`
+	ProviderSecrets []string           `yaml:"provider_secrets" secret:"optional" help:"client secrets of the providers, each as NAME=SECRET"`
+	ProviderPage    string             `yaml:"provider_page" help:"path or URL of your own page that finishes a sign-in through a provider; empty means /users/sign-in"`
+
 	Mail MailSettings `yaml:"mail"`
 }
 
@@ -53,6 +57,7 @@ func (s *Settings) Validate() error {
 		configs.Between("guesses_per_ip", s.GuessesPerIP, 0, 1_000_000),
 		s.Mail.withDefaults().validate(),
 		s.validateSites(),
+		s.validateProviders(),
 	)
 }
 

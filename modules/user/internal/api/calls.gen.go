@@ -25,6 +25,7 @@ type everyMethodOfTheContract interface {
 	user.Directory
 	user.Passwords
 	user.Profiles
+	user.Providers
 	user.Revocations
 	user.Roles
 	user.Sessions
@@ -69,6 +70,12 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(user.ChangePassword, impl.ChangePassword),
 		rpc.Handle(user.SetPassword, impl.SetPassword),
 		rpc.Handle(user.FindProfiles, impl.FindProfiles),
+		rpc.Handle(user.BeginWithProvider, impl.BeginWithProvider),
+		rpc.Handle(user.ReturnFromProvider, impl.ReturnFromProvider),
+		rpc.Handle(user.SignInWithProvider, impl.SignInWithProvider),
+		rpc.Handle(user.LinkIdentity, impl.LinkIdentity),
+		rpc.Handle(user.ListIdentities, impl.ListIdentities),
+		rpc.Handle(user.UnlinkIdentity, impl.UnlinkIdentity),
 		rpc.Handle(user.ListRevocations, impl.ListRevocations).WithoutMiddleware(),
 		rpc.Handle(user.SetRoles, impl.SetRoles),
 		rpc.Handle(user.Refresh, impl.Refresh),
@@ -121,6 +128,12 @@ func NewClient(link rpc.Link) user.Service {
 		callChangePassword:      rpc.Bind(link, user.ChangePassword),
 		callSetPassword:         rpc.Bind(link, user.SetPassword),
 		callFindProfiles:        rpc.Bind(link, user.FindProfiles),
+		callBeginWithProvider:   rpc.Bind(link, user.BeginWithProvider),
+		callReturnFromProvider:  rpc.Bind(link, user.ReturnFromProvider),
+		callSignInWithProvider:  rpc.Bind(link, user.SignInWithProvider),
+		callLinkIdentity:        rpc.Bind(link, user.LinkIdentity),
+		callListIdentities:      rpc.Bind(link, user.ListIdentities),
+		callUnlinkIdentity:      rpc.Bind(link, user.UnlinkIdentity),
 		callListRevocations:     rpc.Bind(link, user.ListRevocations),
 		callSetRoles:            rpc.Bind(link, user.SetRoles),
 		callRefresh:             rpc.Bind(link, user.Refresh),
@@ -171,6 +184,12 @@ type generatedClient struct {
 	callChangePassword      func(context.Context, user.ChangePasswordRequest) (user.Session, error)
 	callSetPassword         func(context.Context, user.SetPasswordRequest) (user.User, error)
 	callFindProfiles        func(context.Context, user.ProfilesRequest) (user.ProfileList, error)
+	callBeginWithProvider   func(context.Context, user.BeginWithProviderRequest) (user.ProviderChallenge, error)
+	callReturnFromProvider  func(context.Context, user.ProviderCallback) (user.ProviderRedirect, error)
+	callSignInWithProvider  func(context.Context, user.ProviderSignInRequest) (user.Session, error)
+	callLinkIdentity        func(context.Context, user.ProviderProof) (user.Identity, error)
+	callListIdentities      func(context.Context, user.ListIdentitiesRequest) (user.IdentityList, error)
+	callUnlinkIdentity      func(context.Context, user.UnlinkIdentityRequest) (user.Session, error)
 	callListRevocations     func(context.Context, user.ListRevocationsRequest) (user.RevocationPage, error)
 	callSetRoles            func(context.Context, user.SetRolesRequest) (user.User, error)
 	callRefresh             func(context.Context, user.RefreshRequest) (user.Session, error)
@@ -295,6 +314,30 @@ func (c *generatedClient) SetPassword(ctx context.Context, r user.SetPasswordReq
 
 func (c *generatedClient) FindProfiles(ctx context.Context, r user.ProfilesRequest) (user.ProfileList, error) {
 	return c.callFindProfiles(ctx, r)
+}
+
+func (c *generatedClient) BeginWithProvider(ctx context.Context, r user.BeginWithProviderRequest) (user.ProviderChallenge, error) {
+	return c.callBeginWithProvider(ctx, r)
+}
+
+func (c *generatedClient) ReturnFromProvider(ctx context.Context, r user.ProviderCallback) (user.ProviderRedirect, error) {
+	return c.callReturnFromProvider(ctx, r)
+}
+
+func (c *generatedClient) SignInWithProvider(ctx context.Context, r user.ProviderSignInRequest) (user.Session, error) {
+	return c.callSignInWithProvider(ctx, r)
+}
+
+func (c *generatedClient) LinkIdentity(ctx context.Context, r user.ProviderProof) (user.Identity, error) {
+	return c.callLinkIdentity(ctx, r)
+}
+
+func (c *generatedClient) ListIdentities(ctx context.Context, r user.ListIdentitiesRequest) (user.IdentityList, error) {
+	return c.callListIdentities(ctx, r)
+}
+
+func (c *generatedClient) UnlinkIdentity(ctx context.Context, r user.UnlinkIdentityRequest) (user.Session, error) {
+	return c.callUnlinkIdentity(ctx, r)
 }
 
 func (c *generatedClient) ListRevocations(ctx context.Context, r user.ListRevocationsRequest) (user.RevocationPage, error) {

@@ -24,6 +24,7 @@ type Clients struct {
 	LinkChecker user.LinkChecker
 	Support     user.Support
 	Devices     user.Devices
+	Providers   user.Providers
 	// Owners is nil in a program without the org module.
 	Owners org.Owners
 }
@@ -72,6 +73,7 @@ func addRoutes[P any](a *web.API, c Clients, aboutETag string, toProfile func(us
 		Access:  web.Public, Lenient: true}, r.publicKeys)
 	accessRoutes[P]{c.Sessions, c.Passwords, c.Roles, c.Support, toProfile}.register(a)
 	addLinkRoutes(a, c.Links, c.LinkChecker)
+	addProviderRoutes(a, c.Providers)
 }
 
 // accountRoutes are the routes for accounts, the sign-in and the public keys.

@@ -149,6 +149,31 @@ func (s *SignIns) ChangeFactors(ctx context.Context, c FactorChange) (*user.Sess
 	return &session, err
 }
 
+// RemoveCredential removes a way to sign in that is no second factor, for the account's Owner. remove deletes it in the transaction of its
+// context. Someone else may have signed in with it, so all sessions end, and the result is a new one.
+func (s *SignIns) RemoveCredential(ctx context.Context, client string, remove func(context.Context, Account) error) (user.Session, error) {
+	var opened *unsignedToken
+	err := s.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
+		account, err := s.Owner(ctx, "")
+		if err != nil {
+			return err
+		}
+		if err := remove(ctx, account); err != nil {
+			return err
+		}
+		if err := s.Changed(ctx, account); err != nil {
+			return err
+		}
+		in := SignIn{Client: client, HasSecondFactor: account.HasSecondFactor()} // Owner has required that factor
+		opened, err = s.sessions.replaceAllSessions(ctx, db, account.ID, in)
+		return err
+	})
+	if err != nil {
+		return user.Session{}, ToStatusError(err)
+	}
+	return opened.sign()
+}
+
 // ResetFactors lets an operator take all factors from an account, and ends its sessions. remove deletes the factors' rows.
 func (s *SignIns) ResetFactors(ctx context.Context, email string, remove func(context.Context, Account) error) (user.User, error) {
 	var account Account
