@@ -276,6 +276,6 @@ func TestUserModuleSharesTheClient(t *testing.T) {
 		requestReset(t, n, "ada@example.com")
 		require.Contains(t, n.AwaitMails(t, 1)[0].Text, "http://127.0.0.1", "a link to loopback stays on this machine")
 		n.Stop()
-		require.Regexp(t, "level=WARN .*set user.mail.url", log.String())
+		require.Regexp(t, "level=WARN .*set user.url", log.String())
 	})
 }

@@ -36,6 +36,8 @@ type Invitation struct {
 type InviteRequest struct {
 	Email string   `json:"email" maxLength:"254" example:"bo@example.com"`
 	Roles []string `json:"roles,omitempty" maxItems:"64"`
+	// Host is the result of web.HostOf, or "". The link leads to that host if it is one of the organisation's own.
+	Host string `json:"host,omitempty"`
 }
 
 // ItemRef names an invitation or a key by its ID.

@@ -61,6 +61,8 @@ type LinkRequest struct {
 	Email string `json:"email"`
 	// Client is the client's IP address, or "" if it is not known. Requests are limited for each client.
 	Client string `json:"client,omitempty"`
+	// Host is the result of web.HostOf, or "". The link leads to that host, if it is one of the program's sites.
+	Host string `json:"host,omitempty"`
 }
 
 // LinkReply confirms that the request was accepted.

@@ -158,6 +158,10 @@ var EndSessions = contract.Method[EndSessionsRequest, EndSessionsReply]{Name: "u
 var IssueSession = contract.Method[IssueSessionRequest, Session]{Name: "user.issue_session", Idempotent: true,
 	Callers: []contract.Caller{}}
 
+// GetPublicURL describes the method user.get_public_url. See [PublicURL.GetPublicURL] for what it does.
+var GetPublicURL = contract.Method[struct{}, PublicURLReply]{Name: "user.get_public_url", Idempotent: true,
+	Callers: []contract.Caller{"org"}}
+
 // FindByEmail describes the method user.find_by_email. See [Support.FindByEmail] for what it does.
 var FindByEmail = contract.Method[FindRequest, User]{Name: "user.find_by_email", Idempotent: true,
 	Callers: []contract.Caller{contract.Gateway}}
@@ -254,6 +258,7 @@ var methods = []contract.Described{
 	ListSessions,
 	EndSessions,
 	IssueSession,
+	GetPublicURL,
 	FindByEmail,
 	SetSuspended,
 	Suspend,

@@ -137,6 +137,8 @@ type RegisterRequest struct {
 	Password string `json:"password"`
 	// Client is the client's IP address, or "" if it is not known.
 	Client string `json:"client,omitempty"`
+	// Host is as in LinkRequest.
+	Host string `json:"host,omitempty"`
 	// ClosedByDefault closes the sign-up for this request, unless the setting user.sign_up_closed is false. The route POST /users sets it
 	// if the gateway has other users than this module's. The gateway's settings may be unknown on this module's node.
 	ClosedByDefault bool `json:"closed_by_default,omitempty"`
@@ -203,6 +205,8 @@ type UpdateRequest struct {
 	CurrentPassword string `json:"current_password,omitempty"`
 	// Client is the client's IP address, or "" if it is not known. Wrong passwords are limited for each client.
 	Client string `json:"client,omitempty"`
+	// Host is as in LinkRequest.
+	Host string `json:"host,omitempty"`
 	// DeviceToken is as in LoginRequest.
 	DeviceToken string `json:"device_token,omitempty"`
 }

@@ -3,6 +3,7 @@
 package orgfx
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"regexp"
@@ -57,10 +58,15 @@ func With(o Options) modules.Module {
 }
 
 func (o Options) newConfig(s *Settings, node modules.Node) (service.Config, error) {
-	return service.Config{
-		Roles: o.Roles, Domain: s.Domain, InvitationTTL: s.InvitationTTL, InvitationPage: func() string { return s.invitationPage(node) },
+	builtInPage := "." + api.PagePath // below the path of the public address
+	c := service.Config{
+		Roles: o.Roles, Domain: s.Domain, URL: s.URL, InvitationPage: cmp.Or(s.InvitationPage, builtInPage), InvitationTTL: s.InvitationTTL,
 		MaxOrgsPerUser: s.MaxPerUser, MaxInvitations: s.MaxInvitations, MaxMailsPerDay: s.MaxMailsPerDay, MaxKeys: s.MaxKeys,
-	}, o.validate()
+	}
+	if node.InDevelopment {
+		c.LocalURL = node.LocalURL
+	}
+	return c, o.validate()
 }
 
 func (o Options) newDirectory(module org.Directory, log *slog.Logger) web.TenantDirectory[string] {

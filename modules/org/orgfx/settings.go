@@ -7,15 +7,13 @@ import (
 	"time"
 
 	"holon/configs"
-	"holon/modules"
-	"holon/modules/org/internal/api"
 	"holon/modules/org/internal/service"
 )
 
 // Settings is the section `org` of the configuration.
 type Settings struct {
-	URL            string        `yaml:"url" help:"public address of the gateway for invitations, such as https://app.example.com"`
-	InvitationPage string        `yaml:"invitation_page" help:"URL of your own page for invitations; empty means the built-in page"`
+	URL            string        `yaml:"url" help:"address with which invitations' links begin; empty means user.mail.url or user.url"`
+	InvitationPage string        `yaml:"invitation_page" help:"URL or path of your own page for invitations; empty means the built-in page"`
 	InvitationTTL  time.Duration `yaml:"invitation_ttl" help:"how long an invitation is valid; 1m to 2160h"`
 	Domain         string        `yaml:"domain" help:"domain below which each organisation has a host name, such as example.com"`
 	MaxPerUser     int           `yaml:"max_per_user" help:"organisations that a user may belong to, and create in a day; 1 to 10000"`
@@ -32,7 +30,7 @@ func defaultSettings() *Settings {
 func (s *Settings) Validate() error {
 	return errors.Join(
 		validateURL("url", s.URL, "?#"),
-		validateURL("invitation_page", s.InvitationPage, "#"),
+		validatePage("invitation_page", s.InvitationPage),
 		configs.Between("invitation_ttl", s.InvitationTTL, time.Minute, 90*24*time.Hour),
 		validateDomain(s.Domain),
 		configs.Between("max_per_user", s.MaxPerUser, 1, 10_000),
@@ -54,22 +52,20 @@ func validateURL(key, value, forbidden string) error {
 	return nil
 }
 
+// validatePage also accepts a path, such as /join.
+func validatePage(key, value string) error {
+	if strings.HasPrefix(value, "/") && !strings.HasPrefix(value, "//") {
+		value = "https://example.com" + value
+	}
+	if validateURL(key, value, "#") != nil {
+		return configs.Invalid(key, "must be a URL such as https://app.example.com/join, or a path such as /join, without spaces or #")
+	}
+	return nil
+}
+
 func validateDomain(domain string) error {
 	if domain != "" && !service.IsHost(domain) {
 		return configs.Invalid("domain", "must be a host name in lower case, such as example.com, without a scheme, a port or *")
 	}
 	return nil
-}
-
-// invitationPage returns the URL that an invitation's link opens, or "". A node's own port is known only after its start.
-func (s *Settings) invitationPage(node modules.Node) string {
-	switch {
-	case s.InvitationPage != "":
-		return s.InvitationPage
-	case s.URL != "":
-		return strings.TrimRight(s.URL, "/") + api.PagePath
-	case node.InDevelopment:
-		return node.LocalURL() + api.PagePath
-	}
-	return ""
 }

@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"holon/modules"
 )
 
 func TestSettings(t *testing.T) {
@@ -14,6 +12,7 @@ func TestSettings(t *testing.T) {
 	for want, change := range map[string]func(*Settings){
 		"url must be a URL":             func(s *Settings) { s.URL = "app.example.com" },
 		"invitation_page must be a URL": func(s *Settings) { s.InvitationPage = "https://app.example.com/#join" },
+		"or a path such as /join":       func(s *Settings) { s.InvitationPage = "//app.example.com/join" },
 		"domain must be a host name":    func(s *Settings) { s.Domain = "*.example.com" },
 		"invitation_ttl":                func(s *Settings) { s.InvitationTTL = 0 },
 	} {
@@ -21,14 +20,6 @@ func TestSettings(t *testing.T) {
 		change(s)
 		require.ErrorContains(t, s.Validate(), want)
 	}
-}
-
-func TestLinksNeedAURLInProduction(t *testing.T) {
-	t.Parallel()
-	node := modules.Node{HTTPAddr: ":9000"}
-	require.Empty(t, defaultSettings().invitationPage(node))
-	node.InDevelopment = true
-	require.Equal(t, "http://127.0.0.1:9000/invitations/accept", defaultSettings().invitationPage(node))
 }
 
 func TestRoles(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"strings"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"holon/modules/user/internal/api"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links"
+	"holon/modules/user/internal/sites"
 )
 
 // newSender returns the constructor of the module's user.Sender.
@@ -90,6 +92,7 @@ type workerParams struct {
 	Client   *mailer.Client
 	Queue    *links.Queue
 	Core     *core.Core
+	Sites    *sites.Sites
 }
 
 // newWorker returns the worker that sends queued mails, or nil if this node cannot send mail. In development, a node that has no mail
@@ -99,11 +102,11 @@ func (p workerParams) newWorker() (*links.Worker, error) {
 	builtIn := builtInSender{client: *p.Client, log: p.Log}
 	if sender == nil && builtIn.client.HasServer() {
 		p.Log.Warn("the user module does not use the mail server, because its links need the public address of the gateway",
-			"hint", "set user.mail.url, such as https://shop.example.com")
+			"hint", "set user.url, such as https://shop.example.com")
 	}
 	switch {
 	case sender != nil && !p.Client.InDevelopment && !s.hasLinkURLs():
-		return nil, errors.New("links in mails need the public address of the gateway: set user.mail.url, such as https://shop.example.com")
+		return nil, errors.New("links in mails need the public address of the gateway: set user.url, such as https://shop.example.com")
 	case sender != nil:
 	case p.Client.InDevelopment:
 		sender = builtIn.withoutServer()
@@ -112,8 +115,13 @@ func (p workerParams) newWorker() (*links.Worker, error) {
 	default:
 		return nil, nil
 	}
-	base := strings.TrimRight(cmp.Or(s.URL, p.Node.LocalURL()), "/")
+	base, err := url.Parse(cmp.Or(s.URL, p.Node.LocalURL()))
+	if err != nil {
+		return nil, fmt.Errorf("the address of links in mails: %w", err)
+	}
+	prefix := strings.TrimRight(base.EscapedPath(), "/")
 	return links.NewWorker(p.Queue, p.Core.Addresses, links.MailComposer{
-		ResetPage: cmp.Or(s.ResetPage, base+api.ResetPath), VerifyPage: cmp.Or(s.VerifyPage, base+api.VerifyPath), Rewrite: p.Options.Texts,
+		ResetPage: cmp.Or(s.ResetPage, prefix+api.ResetPath), VerifyPage: cmp.Or(s.VerifyPage, prefix+api.VerifyPath),
+		Origin: base.Scheme + "://" + base.Host, Sites: p.Sites, Rewrite: p.Options.Texts,
 	}, sender), nil
 }

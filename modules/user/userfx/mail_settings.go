@@ -13,12 +13,12 @@ import (
 // MailSettings is the section `user.mail` of the configuration. The section `smtp` names the server.
 type MailSettings struct {
 	URL        string        `yaml:"url" help:"address with which links in mails begin, which may have a path; empty means user.url"`
-	ResetPage  string        `yaml:"reset_page" help:"URL of your own page for password reset links; empty means the built-in page below url"`
-	VerifyPage string        `yaml:"verify_page" help:"URL of your own page for verification links; empty means the built-in page below url"`
+	ResetPage  string        `yaml:"reset_page" help:"URL or path of your own page for password reset links; empty means the built-in page below url"`
+	VerifyPage string        `yaml:"verify_page" help:"URL or path of your own page for verification links; empty means the built-in page below url"`
 	Verify     string        `yaml:"verify" help:"how email addresses are verified; optional sends a link on request, send also sends one to each new address and changes an address only when its link is used, and require also refuses sign-in until the link is used"`
 	ResetTTL   time.Duration `yaml:"reset_ttl" help:"how long a password reset link is valid; 1m to 24h"`
 	VerifyTTL  time.Duration `yaml:"verify_ttl" help:"how long a verification link is valid; 1m to 168h"`
-	SignInPage string        `yaml:"sign_in_page" help:"URL of your sign-in page, to which the built-in pages for links lead on; empty means the root of the site"`
+	SignInPage string        `yaml:"sign_in_page" help:"URL or path of your sign-in page, to which the built-in pages for links lead on; empty means the root of the site"`
 	PerIP      int           `yaml:"per_ip" help:"number of mails with a link that one IP address may cause at once, and then in each hour; 1 to 100000"`
 }
 
@@ -50,9 +50,9 @@ func (s MailSettings) validate() error {
 		configs.OneOf("mail.verify", s.Verify, verifyOptional, verifySend, verifyRequire),
 		configs.Between("mail.reset_ttl", s.ResetTTL, time.Minute, 24*time.Hour),
 		configs.Between("mail.verify_ttl", s.VerifyTTL, time.Minute, 7*24*time.Hour),
-		validateURL("mail.url", s.URL, "?#"), validateURL("mail.reset_page", s.ResetPage, ""), validateURL("mail.verify_page", s.VerifyPage, ""),
+		validateURL("mail.url", s.URL, "?#"), validatePage("mail.reset_page", s.ResetPage), validatePage("mail.verify_page", s.VerifyPage),
 		configs.Between("mail.per_ip", s.PerIP, 1, 100_000),
-		validateURL("mail.sign_in_page", s.SignInPage, ""),
+		validatePage("mail.sign_in_page", s.SignInPage),
 	)
 }
 
@@ -69,7 +69,24 @@ func validateURL(key, value, forbiddenChars string) error {
 	return nil
 }
 
+// validatePage accepts an empty value, an absolute URL or a path.
+func validatePage(key, value string) error {
+	if isPath(value) {
+		value = "https://example.com" + value
+	}
+	if validateURL(key, value, "") != nil {
+		return configs.Invalid(key, "must be a URL such as https://shop.example.com/page, or a path such as /page, without a user name or spaces")
+	}
+	return nil
+}
+
+// isPath reports whether a page is a path. Browsers read a host after two slashes, or after a slash and a backslash.
+func isPath(page string) bool {
+	return strings.HasPrefix(page, "/") && !strings.HasPrefix(page, "//") && !strings.HasPrefix(page, `/\`)
+}
+
 // hasLinkURLs reports whether the settings give a URL for both the password reset page and the address verification page.
 func (s MailSettings) hasLinkURLs() bool {
-	return s.URL != "" || s.ResetPage != "" && s.VerifyPage != ""
+	isURL := func(page string) bool { return page != "" && !isPath(page) }
+	return s.URL != "" || isURL(s.ResetPage) && isURL(s.VerifyPage)
 }

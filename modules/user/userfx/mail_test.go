@@ -24,7 +24,7 @@ func TestMailSettings(t *testing.T) {
 	for want, change := range map[string]func(*MailSettings){
 		"mail.url must be a URL":        func(s *MailSettings) { s.URL = "shop.example.com" },
 		"mail.url must have no query":   func(s *MailSettings) { s.URL += "?a=b" },
-		"mail.reset_page must be a URL": func(s *MailSettings) { s.ResetPage = "/reset" },
+		"mail.reset_page must be a URL": func(s *MailSettings) { s.ResetPage = "//shop.example.com/reset" },
 		"mail.per_ip must be":           func(s *MailSettings) { s.PerIP = -1 },
 		"mail.verify must be one of":    func(s *MailSettings) { s.Verify = "true" },
 	} {
@@ -54,7 +54,9 @@ func TestWhoSendsMail(t *testing.T) {
 	_, err = on(underRun, MailSettings{Verify: verifyRequire}, nil)
 	require.ErrorContains(t, err, "set smtp.addr")
 	_, err = on(underRun, MailSettings{}, builtInSender{})
-	require.ErrorContains(t, err, "set user.mail.url")
+	require.ErrorContains(t, err, "set user.url")
+	_, err = on(underRun, MailSettings{ResetPage: "/reset", VerifyPage: "/verify"}, builtInSender{})
+	require.ErrorContains(t, err, "set user.url")
 
 	// Without a worker, the error of a request names the settings to set.
 	log := slog.New(slog.DiscardHandler)

@@ -38,14 +38,14 @@ func With(o Options) modules.Module {
 	}
 	m := modules.New(user.Contract, database, store.New, newCore, o.newSender(), newMailQueue, newLinkService, newSites,
 		func() Options { return o },
-		func(c *core.Core, l *links.Service, p *providers.Service) (contractImplementation, *core.OrderTotals) {
-			return contractImplementation{c, l, p}, c.OrderTotals
+		func(c *core.Core, l *links.Service, p *providers.Service, s *Settings) (contractImplementation, *core.OrderTotals) {
+			return contractImplementation{c, l, p, publicURL{s}}, c.OrderTotals
 		},
 		func(c *core.Core) (*core.SignIns, *core.Tickets) { return c.SignIns, c.Tickets },
 		modules.About("accounts, sign-in, API keys and the keys of access tokens"),
 		modules.Settings(defaultSettings),
 		roles.Declare(append([]string{contract.RoleAdmin}, o.Roles...)),
-		unchecked.Declare(user.Exists, user.Gone, user.ListRevocations, user.FindProfiles),
+		unchecked.Declare(user.Exists, user.Gone, user.ListRevocations, user.FindProfiles, user.GetPublicURL),
 		modules.Uses[org.Owners]("org"),
 		modules.Uses[org.Hosts]("org"),
 		modules.Serve(api.NewClient, api.Methods[contractImplementation]),
@@ -91,6 +91,7 @@ type contractImplementation struct {
 	*core.Core
 	*links.Service
 	user.Providers
+	publicURL
 }
 
 func newCore(s core.Stores, mails *links.Queue, db *moduledb.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer,

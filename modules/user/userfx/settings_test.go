@@ -23,6 +23,22 @@ func TestSettings(t *testing.T) {
 			func(s *userfx.Settings) { s.KeyLead = 45*time.Second - 1 },
 			func(s *userfx.Settings) { s.KeyLead = 24*time.Hour + 1 },
 		},
+		"url must be an address": {
+			func(s *userfx.Settings) { s.URL = "shop.example.com" },
+			func(s *userfx.Settings) { s.URL = "https://shop.example.com/api" },
+			func(s *userfx.Settings) { s.URL = "https://ada@shop.example.com" },
+			func(s *userfx.Settings) { s.URL = "https://bücher.example" },
+		},
+		"origins[1]": {
+			func(s *userfx.Settings) { s.Origins = []string{"https://example.com/", "https://*.example.com"} },
+			func(s *userfx.Settings) { s.Origins = []string{"http://[::1]:8080", ""} },
+		},
+		"passkey_domain": {
+			func(s *userfx.Settings) { s.PasskeyDomain = "https://example.com" },
+			func(s *userfx.Settings) { s.PasskeyDomain = "192.0.2.1" },
+			func(s *userfx.Settings) { s.URL, s.PasskeyDomain = "https://shop.example.com", "ample.com" },
+			func(s *userfx.Settings) { s.URL, s.PasskeyDomain = "https://shop.example.com", "com" },
+		},
 		"hashes": {
 			func(s *userfx.Settings) { s.Hashes = -1 },
 			func(s *userfx.Settings) { s.Hashes = 1025 },

@@ -1,11 +1,13 @@
 package userfx
 
 import (
+	"context"
 	"errors"
 
 	"holon/configs"
 	"holon/modules"
 	"holon/modules/org"
+	"holon/modules/user"
 	"holon/modules/user/internal/sites"
 )
 
@@ -38,4 +40,11 @@ func validateOrigin(key, value string) error {
 		return configs.Invalid(key, "must be an address such as https://shop.example.com, in Punycode, without a path, a user name or *")
 	}
 	return nil
+}
+
+// publicURL implements user.PublicURL.
+type publicURL struct{ settings *Settings }
+
+func (p publicURL) GetPublicURL(context.Context, struct{}) (user.PublicURLReply, error) {
+	return user.PublicURLReply{URL: p.settings.mailSettings().URL}, nil
 }

@@ -32,7 +32,7 @@ func TestOrgCommands(t *testing.T) {
 	gateway.AwaitOutputMatch(`command done.*org add.*bo@example.com`)
 
 	url := gateway.URL + "/orgs/" + north.ID
-	require.Contains(t, send(t, http.MethodPost, url+"/invitations", ada, `{"email":"cy@example.com"}`)["hint"], "set org.url")
+	require.Contains(t, send(t, http.MethodPost, url+"/invitations", ada, `{"email":"cy@example.com"}`)["hint"], "set user.url")
 	require.Equal(t, "North", send(t, http.MethodGet, url, bo, "")["name"])
 	require.Contains(t, run("require-second-factor", north.ID), "members need a second factor")
 	require.Contains(t, run("show", north.ID), "members need a second factor")

@@ -61,10 +61,19 @@ func addMemberRoutes(a *web.API, s org.Members, d *directory.Directory) {
 		Tenant: org.InPath(org.Owner), Status: http.StatusNoContent, Codes: notFound}, changingAccess(d, s.TransferOwnership))
 }
 
+// inviteRequest is the part of an org.InviteRequest that comes from the body.
+type inviteRequest struct {
+	Email string   `json:"email" maxLength:"254" example:"bo@example.com"`
+	Roles []string `json:"roles,omitempty" maxItems:"64"`
+}
+
 func addInvitationRoutes(a *web.API, s org.Invitations, d *directory.Directory) {
 	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/orgs/{org}/invitations", ID: "invite-to-org", Summary: "Invite by mail",
 		About:  "The address needs no account. Its earlier invitation ends.",
-		Tenant: org.InPath(org.Admin), Status: http.StatusCreated, Codes: limited}, s.Invite)
+		Tenant: org.InPath(org.Admin), Status: http.StatusCreated, Codes: limited, NeedsClient: true},
+		func(ctx context.Context, r inviteRequest) (org.Invitation, error) {
+			return s.Invite(ctx, org.InviteRequest{Email: r.Email, Roles: r.Roles, Host: web.HostOf(ctx)})
+		})
 	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orgs/{org}/invitations", ID: "list-org-invitations",
 		Summary: "List the open invitations", Tenant: org.InPath(org.Admin)}, s.ListInvitations)
 	web.Bind(a, web.Route{Method: http.MethodDelete, Path: "/orgs/{org}/invitations/{id}", ID: "revoke-org-invitation",

@@ -19,7 +19,7 @@ import (
 
 var (
 	errNoInvitationPage = status.New(status.Conflict, "invitations_not_set_up", "an invitation's link needs the site's public address").
-				With(status.DetailHint, "the operator must set org.url, such as https://app.example.com")
+				With(status.DetailHint, "the operator must set user.url, such as https://app.example.com")
 	errInvitationNotFound = status.New(status.NotFound, "invitation_not_found", "the organisation has no such invitation")
 	errInvalidInvitation  = status.New(status.Invalid, "invalid_invitation", "the invitation has expired, or was used or revoked").
 				With(status.DetailHint, "ask an admin of the organisation for a new one")
@@ -31,12 +31,16 @@ var (
 
 // Invite implements org.Invitations. It never looks for an account, so neither its reply nor its duration shows whether there is one.
 func (s *Service) Invite(ctx context.Context, r org.InviteRequest) (org.Invitation, error) {
+	page, err := s.invitationPage(ctx, "")
+	if err != nil {
+		return org.Invitation{}, err
+	}
 	createdAt := now()
 	invitation := org.Invitation{
 		ID: uuid.NewV4().String(), Email: r.Email, Roles: newRoleSet(r.Roles...),
 		InvitedBy: contract.PrincipalOf(ctx).Subject, ExpiresAt: createdAt.Add(s.config.InvitationTTL),
 	}
-	err := s.asAdmin(ctx, func(ctx context.Context, caller roleSet) error {
+	err = s.asAdmin(ctx, func(ctx context.Context, caller roleSet) error {
 		roles, err := s.memberRoles(r.Roles)
 		if err := cmp.Or(err, validateEmail(r.Email)); err != nil {
 			return err
@@ -44,7 +48,7 @@ func (s *Service) Invite(ctx context.Context, r org.InviteRequest) (org.Invitati
 		if !mayInvite(caller, roles) {
 			return errNotOwner
 		}
-		if s.config.InvitationPage() == "" {
+		if page == "" {
 			return errNoInvitationPage
 		}
 		if err := s.makeRoomForInvitation(ctx, r.Email); err != nil {
@@ -53,8 +57,9 @@ func (s *Service) Invite(ctx context.Context, r org.InviteRequest) (org.Invitati
 		if err := s.countAction(ctx, invitation.InvitedBy, "invitations", s.config.MaxMailsPerDay); err != nil {
 			return err
 		}
-		err = s.exec(ctx, `INSERT INTO invitations (id, email, roles, invited_by, created_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6)`,
-			invitation.ID, r.Email, roles, invitation.InvitedBy, createdAt, invitation.ExpiresAt)
+		err = s.exec(ctx, `INSERT INTO invitations (id, email, roles, invited_by, created_at, expires_at, host)
+			VALUES ($1, $2, $3, $4, $5, $6, $7)`,
+			invitation.ID, r.Email, roles, invitation.InvitedBy, createdAt, invitation.ExpiresAt, hostNameOf(r.Host))
 		if err != nil {
 			return err
 		}

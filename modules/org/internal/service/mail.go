@@ -22,16 +22,22 @@ The link works once, until %s. If you did not expect this mail, you can ignore i
 // runs again, only the link in the newer mail works.
 func (s *Service) MailInvitation(ctx context.Context, e org.Changed, sender mail.Sender) error {
 	var invitation org.Invitation
-	var name string
-	err := s.db.QueryRowContext(ctx, `SELECT i.email, i.invited_by, i.expires_at, o.name
+	var name, hostName string
+	err := s.db.QueryRowContext(ctx, `SELECT i.email, i.invited_by, i.expires_at, i.host, o.name
 		FROM invitations i JOIN orgs o ON o.org = i.org WHERE i.id = $1 AND i.expires_at > $2 AND NOT o.is_deleted`, e.ID, now()).
-		Scan(&invitation.Email, &invitation.InvitedBy, &invitation.ExpiresAt, &name)
+		Scan(&invitation.Email, &invitation.InvitedBy, &invitation.ExpiresAt, &hostName, &name)
 	if err != nil {
 		return ifNoRows(err, nil) // the invitation has ended meanwhile
 	}
-	page := s.config.InvitationPage()
+	if hostName, err = s.ownHostName(ctx, hostName); err != nil {
+		return err
+	}
+	page, err := s.invitationPage(ctx, hostName)
+	if err != nil {
+		return err
+	}
 	if page == "" {
-		return status.New(status.Unavailable, "", "this node cannot mail an invitation: set org.url")
+		return status.New(status.Unavailable, "", "this node cannot mail an invitation: set user.url")
 	}
 	inviter, err := s.describeInviter(ctx, invitation.InvitedBy)
 	if err != nil {

@@ -37,8 +37,12 @@ type Config struct {
 	Roles []string
 	// Domain is the parent of each organisation's own host name, and may be empty.
 	Domain string
-	// InvitationPage returns the URL that an invitation's link opens, or "" if there is none.
-	InvitationPage func() string
+	// URL is the setting org.url, and may be empty.
+	URL string
+	// LocalURL returns the node's own address, which is known only after its start. It is nil except in development and in tests.
+	LocalURL func() string
+	// InvitationPage is the URL that an invitation's link opens. It may be relative to the site's public address.
+	InvitationPage string
 	InvitationTTL  time.Duration
 
 	MaxOrgsPerUser, MaxInvitations, MaxMailsPerDay, MaxKeys int
@@ -51,12 +55,15 @@ type Service struct {
 	replies  *idempotency.Store
 	eraser   *erasure.Eraser
 	profiles user.Profiles
+	site     user.PublicURL
 	config   Config
 }
 
 // New returns the service.
-func New(db *sql.DB, outbox *events.Outbox, replies *idempotency.Store, eraser *erasure.Eraser, profiles user.Profiles, c Config) *Service {
-	return &Service{db: db, outbox: outbox, replies: replies, eraser: eraser, profiles: profiles, config: c}
+func New(db *sql.DB, outbox *events.Outbox, replies *idempotency.Store, eraser *erasure.Eraser, profiles user.Profiles,
+	site user.PublicURL, c Config,
+) *Service {
+	return &Service{db: db, outbox: outbox, replies: replies, eraser: eraser, profiles: profiles, site: site, config: c}
 }
 
 func (s *Service) transact(ctx context.Context, fn func(context.Context) error) error {

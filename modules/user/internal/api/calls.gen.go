@@ -29,6 +29,7 @@ type everyMethodOfTheContract interface {
 	user.Revocations
 	user.Roles
 	user.Sessions
+	user.PublicURL
 	user.Support
 	user.Demoter
 }
@@ -82,6 +83,7 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(user.ListSessions, impl.ListSessions),
 		rpc.Handle(user.EndSessions, impl.EndSessions),
 		rpc.Handle(user.IssueSession, impl.IssueSession),
+		rpc.Handle(user.GetPublicURL, impl.GetPublicURL),
 		rpc.Handle(user.FindByEmail, impl.FindByEmail),
 		rpc.Handle(user.SetSuspended, impl.SetSuspended),
 		rpc.Handle(user.Suspend, impl.Suspend),
@@ -140,6 +142,7 @@ func NewClient(link rpc.Link) user.Service {
 		callListSessions:        rpc.Bind(link, user.ListSessions),
 		callEndSessions:         rpc.Bind(link, user.EndSessions),
 		callIssueSession:        rpc.Bind(link, user.IssueSession),
+		callGetPublicURL:        rpc.Bind(link, user.GetPublicURL),
 		callFindByEmail:         rpc.Bind(link, user.FindByEmail),
 		callSetSuspended:        rpc.Bind(link, user.SetSuspended),
 		callSuspend:             rpc.Bind(link, user.Suspend),
@@ -196,6 +199,7 @@ type generatedClient struct {
 	callListSessions        func(context.Context, user.ListSessionsRequest) (user.SessionList, error)
 	callEndSessions         func(context.Context, user.EndSessionsRequest) (user.EndSessionsReply, error)
 	callIssueSession        func(context.Context, user.IssueSessionRequest) (user.Session, error)
+	callGetPublicURL        func(context.Context, struct{}) (user.PublicURLReply, error)
 	callFindByEmail         func(context.Context, user.FindRequest) (user.User, error)
 	callSetSuspended        func(context.Context, user.SetSuspendedRequest) (user.User, error)
 	callSuspend             func(context.Context, user.SuspendRequest) (user.User, error)
@@ -362,6 +366,10 @@ func (c *generatedClient) EndSessions(ctx context.Context, r user.EndSessionsReq
 
 func (c *generatedClient) IssueSession(ctx context.Context, r user.IssueSessionRequest) (user.Session, error) {
 	return c.callIssueSession(ctx, r)
+}
+
+func (c *generatedClient) GetPublicURL(ctx context.Context, r struct{}) (user.PublicURLReply, error) {
+	return c.callGetPublicURL(ctx, r)
 }
 
 func (c *generatedClient) FindByEmail(ctx context.Context, r user.FindRequest) (user.User, error) {

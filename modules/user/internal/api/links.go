@@ -71,7 +71,7 @@ type linkRequestOutput struct{ Body accepted }
 
 func linkRequestHandler(request func(context.Context, user.LinkRequest) (user.LinkReply, error)) func(context.Context, *linkRequestInput) (*linkRequestOutput, error) {
 	return func(ctx context.Context, in *linkRequestInput) (*linkRequestOutput, error) {
-		_, err := request(ctx, user.LinkRequest{Email: in.Body.Email, Client: clientIP(ctx)})
+		_, err := request(ctx, user.LinkRequest{Email: in.Body.Email, Client: clientIP(ctx), Host: web.HostOf(ctx)})
 		return &linkRequestOutput{accepted{"If this address has an account that can use the link, a mail is on its way."}}, err
 	}
 }

@@ -131,7 +131,7 @@ type registerIn struct {
 
 func (r *accountRoutes[P]) register(ctx context.Context, in *registerIn) (*profileOut[P], error) {
 	u, err := r.service.Register(ctx, user.RegisterRequest{Name: in.Body.Name, Email: in.Body.Email, Password: in.Body.Password, Client: clientIP(ctx),
-		ClosedByDefault: r.hasOtherUsers})
+		Host: web.HostOf(ctx), ClosedByDefault: r.hasOtherUsers})
 	return &profileOut[P]{ETag: etag(u.Version), Location: "/users/" + u.ID, Body: r.toProfile(u)}, err
 }
 
@@ -185,7 +185,7 @@ func (r *accountRoutes[P]) update(ctx context.Context, in *updateIn) (*profileOu
 		return nil, err
 	}
 	u, err := r.service.Update(ctx, user.UpdateRequest{ID: in.ID, Name: in.Body.Name, Email: in.Body.Email, IfVersion: version,
-		CurrentPassword: in.Body.Current, Client: clientIP(ctx), DeviceToken: web.DeviceTokenOf(ctx)})
+		CurrentPassword: in.Body.Current, Client: clientIP(ctx), Host: web.HostOf(ctx), DeviceToken: web.DeviceTokenOf(ctx)})
 	return &profileOut[P]{ETag: etag(u.Version), Body: r.toProfile(u)}, err
 }
 

@@ -43,7 +43,7 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 	if err != nil {
 		return user.User{}, err
 	}
-	mailLimited, err := a.insert(ctx, account, req.Client, func(context.Context, Account) error { return nil })
+	mailLimited, err := a.insert(ctx, account, req.Client, req.Host, func(context.Context, Account) error { return nil })
 	profile, err := profileOrError(account, err)
 	profile.MailLimited = mailLimited && err == nil
 	return profile, err
@@ -62,7 +62,7 @@ func (a *Accounts) newAccount(ctx context.Context, name, email string, closedByD
 }
 
 // insert stores a new account, and calls also in the same transaction. mailLimited is true if a limit has prevented the verification mail.
-func (a *Accounts) insert(ctx context.Context, account Account, client string, also func(context.Context, Account) error,
+func (a *Accounts) insert(ctx context.Context, account Account, client, host string, also func(context.Context, Account) error,
 ) (mailLimited bool, err error) {
 	// The error "email_taken" reveals that an address has an account, so it counts as a wrong password of this client. The limit is
 	// checked before the insert: a rejection afterwards would reveal the same.
@@ -81,7 +81,7 @@ func (a *Accounts) insert(ctx context.Context, account Account, client string, a
 			return err
 		}
 		// If the user cannot sign in without the mail, a limit on mails refuses the sign-up. Otherwise the reply reports the limit.
-		err := a.mails.AccountRegistered(ctx, account, client)
+		err := a.mails.AccountRegistered(ctx, account, client, host)
 		mailLimited = errors.Is(err, ErrTooManyMails) && !a.policy.RequireVerified
 		if err != nil && !mailLimited {
 			return err
@@ -235,7 +235,7 @@ func (a *Accounts) changeEmail(ctx context.Context, db AccountTables, account *A
 	}
 	if a.policy.VerifyNewEmail && !IsSameMailbox(email, account.Email) {
 		account.Pending = PendingEmail{email, isConfirmed}
-		return a.mails.EmailChangeRequested(ctx, *account, req.Client)
+		return a.mails.EmailChangeRequested(ctx, *account, req.Client, req.Host)
 	}
 	account.setEmail(email, isConfirmed)
 	return nil

@@ -98,8 +98,8 @@ var ErrTooManyMails = status.New(status.Exhausted, "too_many_mails", "too many m
 // runs in the transaction of ctx. links.Queue implements MailQueue.
 type MailQueue interface {
 	// AccountRegistered and EmailChangeRequested fail with ErrTooManyMails if a rate limit prevents the mail with the link.
-	AccountRegistered(ctx context.Context, a Account, client string) error
-	EmailChangeRequested(ctx context.Context, a Account, client string) error
+	AccountRegistered(ctx context.Context, a Account, client, host string) error
+	EmailChangeRequested(ctx context.Context, a Account, client, host string) error
 	EmailChanged(ctx context.Context, a Account, former string) error
 	PasswordChanged(ctx context.Context, a Account) error
 	SignInChanged(ctx context.Context, a Account) error

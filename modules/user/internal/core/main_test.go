@@ -87,9 +87,9 @@ func newCore(s core.Stores, p core.Publisher, settings core.Settings, now func()
 
 type noMails struct{}
 
-func (noMails) AccountRegistered(context.Context, core.Account, string) error    { return nil }
-func (noMails) EmailChangeRequested(context.Context, core.Account, string) error { return nil }
-func (noMails) EmailChanged(context.Context, core.Account, string) error         { return nil }
-func (noMails) PasswordChanged(context.Context, core.Account) error              { return nil }
-func (noMails) SignInChanged(context.Context, core.Account) error                { return nil }
-func (noMails) AccountRemoved(context.Context, string) error                     { return nil }
+func (noMails) AccountRegistered(context.Context, core.Account, string, string) error    { return nil }
+func (noMails) EmailChangeRequested(context.Context, core.Account, string, string) error { return nil }
+func (noMails) EmailChanged(context.Context, core.Account, string) error                 { return nil }
+func (noMails) PasswordChanged(context.Context, core.Account) error                      { return nil }
+func (noMails) SignInChanged(context.Context, core.Account) error                        { return nil }
+func (noMails) AccountRemoved(context.Context, string) error                             { return nil }

@@ -206,7 +206,8 @@ func (s *SignIns) Changed(ctx context.Context, a Account) error { return s.mails
 // NewAccount describes an account without a password, for a user whom a provider has identified.
 type NewAccount struct {
 	Name, Email, Client string
-	// ClosedByDefault is as in user.RegisterRequest.
+	// Host and ClosedByDefault are as in user.RegisterRequest.
+	Host                             string
 	IsEmailVerified, ClosedByDefault bool
 	// Link stores the account's identity, in the transaction that creates the account.
 	Link func(ctx context.Context, a Account) error
@@ -219,7 +220,7 @@ func (s *SignIns) Register(ctx context.Context, n NewAccount) (Account, error) {
 		return Account{}, err
 	}
 	account.EmailVerified = n.IsEmailVerified
-	_, err = s.accounts.insert(ctx, account, n.Client, n.Link)
+	_, err = s.accounts.insert(ctx, account, n.Client, n.Host, n.Link)
 	return account, ToStatusError(err)
 }
 

@@ -4,7 +4,8 @@
 // the text, and passes the mail to a sender. [Service] implements the contract's methods. A token exists only in memory and in the
 // mail: the database has its digest.
 //
-// A request for a link does not read any account, so it does the same work for every address. Worker finds the account later.
+// A request for a link does not read any account, so it does the same work for every address. Worker finds the account later,
+// and also decides whether the link may lead to the host that the request has named.
 //
 // Mail has its own queue instead of using events, because the event log would keep email addresses and link tokens. Worker creates a new
 // link token at each attempt to send a mail. The cost is that each replica sends only one mail at a time.

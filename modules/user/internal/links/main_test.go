@@ -14,12 +14,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"holon/modules/org"
 	"holon/modules/runtime/db/moduledb"
 	"holon/modules/runtime/db/sqlconn"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links"
+	"holon/modules/user/internal/sites"
 	"holon/modules/user/internal/store"
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -37,6 +39,9 @@ type testEnv struct {
 	// send returns the result of each attempt. If it is nil, every mail is accepted.
 	send func(context.Context, user.Mail) error
 
+	// orgFailure is the error of each call of the org module, unless it is nil.
+	orgFailure error
+
 	mu        sync.Mutex
 	attempted []user.Mail
 }
@@ -48,6 +53,11 @@ func (w *testEnv) now() time.Time {
 func (w *testEnv) pass(d time.Duration) { w.elapsed.Add(int64(d)) }
 
 func (w *testEnv) Publish(context.Context, contract.Fact) error { return nil }
+
+// FindHost stands in for an org module that knows one host name.
+func (w *testEnv) FindHost(_ context.Context, q org.HostQuery) (org.HostInfo, error) {
+	return org.HostInfo{IsRegistered: q.Host == "south.shop.test", IsInDomain: true}, w.orgFailure
+}
 
 func (w *testEnv) Send(ctx context.Context, m user.Mail) error {
 	w.mu.Lock()
@@ -89,7 +99,10 @@ func (w *testEnv) replica(s links.Settings, server *moduledb.Server) *replica {
 	require.NoError(t, err)
 	r.mails = queue
 	r.Service = links.NewService(queue, r.core.Addresses, r.core.Passwords)
-	r.worker = links.NewWorker(queue, r.core.Addresses, links.MailComposer{ResetPage: "https://shop.test/r", VerifyPage: "https://shop.test/#/v"}, w)
+	r.worker = links.NewWorker(queue, r.core.Addresses, links.MailComposer{
+		ResetPage: "/r", VerifyPage: "https://shop.test/#/v", Origin: "https://shop.test",
+		Sites: sites.New(sites.Settings{MailURL: "https://shop.test"}, w),
+	}, w)
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	require.NoError(t, r.core.EnsureKeys(t.Context()))

@@ -1,30 +1,33 @@
 -- name: AddMail :exec
-INSERT INTO mail_queue (id, kind, account_id, address, queued_at, due_at, attempts, failure, given_up)
-VALUES ($1, $2, $3, $4, $5, $6, 0, '', false);
+INSERT INTO mail_queue (id, kind, account_id, address, host, queued_at, due_at, due_offset, attempts, failure, given_up)
+VALUES ($1, $2, $3, $4, $5, $6, $7, $8, 0, '', false);
 
 -- name: QueueState :one
 SELECT count(CASE WHEN NOT given_up THEN 1 END) AS waiting, count(CASE WHEN given_up THEN 1 END) AS given_up,
-  CAST(coalesce(min(due_at), 0) AS bigint) AS due_at,
+  CAST(coalesce(min(due_at - due_offset), 0) AS bigint) AS due_at,
   count(CASE WHEN NOT given_up AND failure <> '' THEN 1 END) AS failing,
   CAST(coalesce(max(CASE WHEN NOT given_up THEN failure END), '') AS text) AS failure
 FROM mail_queue;
 
 -- name: DueMails :many
-SELECT * FROM mail_queue WHERE due_at <= $1 ORDER BY due_at LIMIT $2;
+SELECT * FROM mail_queue WHERE due_at - due_offset <= $1 ORDER BY due_at - due_offset LIMIT $2;
 
 -- name: NewestMails :many
 SELECT * FROM mail_queue ORDER BY queued_at DESC LIMIT $1;
 
 -- name: ClaimMail :exec
-UPDATE mail_queue SET account_id = $1, address = $2, due_at = $3, attempts = $4 WHERE id = $5;
+UPDATE mail_queue
+SET account_id = sqlc.arg(account_id), address = sqlc.arg(address), due_at = sqlc.arg(due_at) + due_offset, attempts = sqlc.arg(attempts)
+WHERE id = sqlc.arg(id);
 
 -- name: FailMail :exec
 UPDATE mail_queue
-SET due_at = sqlc.arg(due_at), failure = sqlc.arg(failure), given_up = sqlc.arg(given_up), attempts = sqlc.arg(failed_attempts)
+SET due_at = sqlc.arg(due_at) + due_offset, failure = sqlc.arg(failure), given_up = sqlc.arg(given_up),
+  attempts = sqlc.arg(failed_attempts)
 WHERE id = sqlc.arg(id) AND attempts = sqlc.arg(attempts);
 
 -- name: RequeueMails :execrows
-UPDATE mail_queue SET given_up = false, attempts = 0, due_at = sqlc.arg(now)
+UPDATE mail_queue SET given_up = false, attempts = 0, due_at = sqlc.arg(now) + due_offset
 WHERE given_up AND (account_id = sqlc.arg(account_id) OR sqlc.arg(account_id) = '');
 
 -- name: RemoveMail :exec

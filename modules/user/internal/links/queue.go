@@ -18,6 +18,7 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links/db"
+	"holon/modules/user/internal/sites"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
 )
@@ -63,18 +64,18 @@ func NewQueue(d *moduledb.DB, s Settings, log *slog.Logger, r prometheus.Registe
 }
 
 // AccountRegistered is called for a new account. It queues a mail with a verification link, if Settings.Verify is set.
-func (q *Queue) AccountRegistered(ctx context.Context, a core.Account, client string) error {
+func (q *Queue) AccountRegistered(ctx context.Context, a core.Account, client, host string) error {
 	if !q.settings.Verify || a.EmailVerified {
 		return nil
 	}
 	limits := append(perClientMailLimits(client, q.settings.MailsPerIP), accountChangeMailLimit(user.MailVerification, a.Email))
-	return q.enqueueMail(ctx, user.MailVerification, a.ID, a.Email, limits...)
+	return q.enqueueMail(ctx, newMail{kind: user.MailVerification, accountID: a.ID, address: a.Email, host: host}, limits...)
 }
 
 // EmailChangeRequested is called when an account has got a pending address. It queues a mail with a verification link to that address.
-func (q *Queue) EmailChangeRequested(ctx context.Context, a core.Account, client string) error {
+func (q *Queue) EmailChangeRequested(ctx context.Context, a core.Account, client, host string) error {
 	limits := append(perClientMailLimits(client, q.settings.MailsPerIP), pendingEmailLimits(a)...)
-	return q.enqueueMail(ctx, user.MailVerification, a.ID, a.Pending.Email, limits...)
+	return q.enqueueMail(ctx, newMail{kind: user.MailVerification, accountID: a.ID, address: a.Pending.Email, host: host}, limits...)
 }
 
 // EmailChanged is called when an account's email address has changed. It invalidates the account's password reset and verification
@@ -131,14 +132,24 @@ func (q *Queue) enqueueNotice(ctx context.Context, kind user.MailKind, id, addre
 	if !q.settings.Notify {
 		return nil
 	}
-	if err := q.enqueueMail(ctx, kind, id, address, accountChangeMailLimit(kind, address)); !errors.Is(err, core.ErrTooManyMails) {
+	err := q.enqueueMail(ctx, newMail{kind: kind, accountID: id, address: address}, accountChangeMailLimit(kind, address))
+	if !errors.Is(err, core.ErrTooManyMails) {
 		return err
 	}
 	return nil
 }
 
+// newMail describes a mail to queue.
+type newMail struct {
+	kind user.MailKind
+	// accountID is empty if the worker must find the account by the address.
+	accountID, address string
+	// host is the one that the request has named, if any. Only the worker checks it, so that the request does the same work for any host.
+	host string
+}
+
 // enqueueMail queues a mail in the transaction of ctx. If a limit is used up, it writes nothing and fails with core.ErrTooManyMails.
-func (q *Queue) enqueueMail(ctx context.Context, kind user.MailKind, id, address string, limits ...mailRateLimit) error {
+func (q *Queue) enqueueMail(ctx context.Context, m newMail, limits ...mailRateLimit) error {
 	tx, err := q.queries.Within(ctx)
 	if err != nil {
 		return err
@@ -148,16 +159,30 @@ func (q *Queue) enqueueMail(ctx context.Context, kind user.MailKind, id, address
 	case err != nil:
 		return err
 	case wait > 0:
-		q.metrics.countMail(kind, outcomeLimited)
+		q.metrics.countMail(m.kind, outcomeLimited)
 		return core.ErrTooManyMails.With(status.DetailRetryAfter, strconv.Itoa(int((wait+time.Second-1)/time.Second)))
 	}
+	offset := dueOffset(m.kind)
 	err = tx.AddMail(ctx, db.AddMailParams{
-		ID: rand.Text(), Kind: string(kind), AccountID: id, Address: address, QueuedAt: now.UnixMicro(), DueAt: now.UnixMicro(),
+		ID: rand.Text(), Kind: string(m.kind), AccountID: m.accountID, Address: m.address, Host: sites.CleanHost(m.host),
+		QueuedAt: now.UnixMicro(), DueAt: now.UnixMicro() + offset, DueOffset: offset,
 	})
 	if err != nil {
 		return err
 	}
 	return storage.AfterCommit(ctx, q.added.Send)
+}
+
+// dueOffset returns the microseconds by which the column due_at lies after the time when a mail of this kind is due. A replica of 0.6
+// would send a kind that it does not know without any text. It reads only due_at, so it leaves such a mail to a newer replica.
+func dueOffset(kind user.MailKind) int64 {
+	const thousandYears = 1000 * 365 * 24 * int64(time.Hour/time.Microsecond)
+	switch kind {
+	case user.MailReset, user.MailVerification, user.MailPasswordChanged, user.MailEmailChanged:
+		return 0
+	default:
+		return thousandYears
+	}
 }
 
 // readQueueCounts counts the queue's rows, and updates the metrics with the result.

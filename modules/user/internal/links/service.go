@@ -57,8 +57,9 @@ func (s *Service) enqueueLinkMail(ctx context.Context, kind user.MailKind, r use
 	case state.Waiting >= maxQueueLength:
 		return status.New(status.Unavailable, "mail_queue_full", "%d mails wait to be sent", maxQueueLength).With(status.DetailRetryAfter, "60")
 	}
+	limits := append(perClientMailLimits(r.Client, s.queue.settings.MailsPerIP), linkRequestLimit(kind, r.Email))
 	return s.queue.queries.Write(ctx, func(ctx context.Context, _ *db.Queries) error {
-		return s.queue.enqueueMail(ctx, kind, "", r.Email, append(perClientMailLimits(r.Client, s.queue.settings.MailsPerIP), linkRequestLimit(kind, r.Email))...)
+		return s.queue.enqueueMail(ctx, newMail{kind: kind, address: r.Email, host: r.Host}, limits...)
 	})
 }
 
@@ -74,7 +75,7 @@ func (s *Service) requireMailWorker(ctx context.Context) error {
 }
 
 // SetupHint is the advice for the operator of a node that cannot send mail.
-const SetupHint = "set smtp.addr, smtp.from and user.mail.url on the nodes that run user"
+const SetupHint = "set smtp.addr, smtp.from and user.url on the nodes that run user"
 
 // ResetPassword sets a new password for a user who has opened the link in a reset mail. The link then stops working.
 func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest) (user.User, error) {
@@ -182,7 +183,7 @@ func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.Us
 			return user.User{}, status.New(status.Conflict, "email_not_confirmed", "this address was set without the account's password, so it may not be the owner's").
 				With(status.DetailHint, "if you know that it is, run holon user verify EMAIL first")
 		}
-		return a.Profile(), s.queue.enqueueMail(ctx, user.MailReset, a.ID, a.Email)
+		return a.Profile(), s.queue.enqueueMail(ctx, newMail{kind: user.MailReset, accountID: a.ID, address: a.Email})
 	})
 }
 
@@ -248,7 +249,7 @@ func (s *Service) ListMail(ctx context.Context, _ user.ListMailRequest) (user.Ma
 			Kind: user.MailKind(row.Kind), To: row.Address, QueuedAt: time.UnixMicro(row.QueuedAt).UTC(), Attempts: row.Attempts, Error: row.Failure,
 		}
 		if !row.GivenUp {
-			list.Items[i].NextAt = time.UnixMicro(row.DueAt).UTC()
+			list.Items[i].NextAt = time.UnixMicro(row.DueAt - row.DueOffset).UTC()
 		}
 	}
 	return list, err

@@ -98,7 +98,7 @@ func TestLimitsOfClientAndQueue(t *testing.T) {
 	require.Zero(t, r.countRows("mail_limits")+r.countRows("mail_queue"), "nothing stays of unknown addresses")
 
 	r.exec(`WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10000)
-		INSERT INTO mail_queue SELECT i, 'reset', '', 'a@example.com', 0, 0, 0, '', false FROM n`)
+		INSERT INTO mail_queue SELECT i, 'reset', '', 'a@example.com', 0, 0, 0, '', false, '', 0 FROM n`)
 	requireReason(t, "mail_queue_full", ask(0, ""))
 }
 

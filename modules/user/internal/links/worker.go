@@ -236,7 +236,11 @@ func (w *Worker) send(ctx context.Context, a *sendAttempt) (err error) {
 	}()
 	ctx, cancel := context.WithTimeout(ctx, w.queue.settings.SendTimeout)
 	defer cancel()
-	return w.sender.Send(ctx, w.texts.compose(a.mail, a.token))
+	page, err := w.texts.findPage(ctx, a.mail, a.row.Host)
+	if err != nil {
+		return err
+	}
+	return w.sender.Send(ctx, w.texts.compose(a.mail, page, a.token))
 }
 
 // recordResult stores the result of an attempt to send a mail. A sent mail is removed from the queue. A failed mail is scheduled for a

@@ -39,7 +39,7 @@ func (s *Service) SignInWithProvider(ctx context.Context, r user.ProviderSignInR
 		return user.Session{}, err
 	}
 	if accountID == "" {
-		if accountID, err = s.register(ctx, r, person); err != nil {
+		if accountID, err = s.register(ctx, r, person, f.Site.Host()); err != nil {
 			return user.Session{}, err
 		}
 	}
@@ -69,13 +69,13 @@ func (s *Service) recordUse(ctx context.Context, ticket, provider string, person
 }
 
 // register creates the account of an unknown identity. If a parallel sign-in has just done so, it returns that account.
-func (s *Service) register(ctx context.Context, r user.ProviderSignInRequest, person idp.User) (accountID string, err error) {
+func (s *Service) register(ctx context.Context, r user.ProviderSignInRequest, person idp.User, host string) (accountID string, err error) {
 	if person.Email == "" {
 		return "", errEmailMissing
 	}
 	account, err := s.signIns.Register(ctx, core.NewAccount{
 		Name: accountName(person), Email: person.Email, IsEmailVerified: person.IsEmailVerified,
-		Client: r.Client, ClosedByDefault: r.ClosedByDefault,
+		Client: r.Client, Host: host, ClosedByDefault: r.ClosedByDefault,
 		Link: func(ctx context.Context, a core.Account) error {
 			_, err := s.addIdentity(ctx, a.ID, r.Provider, person)
 			return err

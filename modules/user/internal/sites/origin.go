@@ -44,8 +44,19 @@ func originOf(address string) origin {
 	return newOrigin(u.Scheme, name, port)
 }
 
-func (o origin) String() string {
-	return o.scheme + "://" + strings.TrimSuffix(net.JoinHostPort(o.name, o.port), ":")
+func (o origin) String() string { return o.scheme + "://" + joinHost(o.name, o.port) }
+
+func (o origin) hasHost(name, port string) bool { return o == newOrigin(o.scheme, name, port) }
+
+func joinHost(name, port string) string { return strings.TrimSuffix(net.JoinHostPort(name, port), ":") }
+
+// CleanHost returns a request's host in its usual spelling, which has at most 259 bytes, or "" if it is no host.
+func CleanHost(host string) string {
+	name, port, ok := splitHost(host)
+	if !ok {
+		return ""
+	}
+	return joinHost(name, port)
 }
 
 // splitHost checks a host with an optional port, and returns both in their usual spelling.
@@ -88,7 +99,11 @@ func isAtOrBelow(name, domain string) bool {
 	return name == domain || strings.Contains(domain, ".") && strings.HasSuffix(name, "."+domain)
 }
 
-func isLoopback(name string) bool {
+// isLoopback reports whether a name stands for the browser's own machine.
+func isLoopback(name string) bool { return isLocalhost(name) || strings.HasSuffix(name, ".localhost") }
+
+// isLocalhost reports whether a name is localhost itself, or a loopback address.
+func isLocalhost(name string) bool {
 	addr, err := netip.ParseAddr(name)
-	return err == nil && addr.IsLoopback() || name == "localhost" || strings.HasSuffix(name, ".localhost")
+	return err == nil && addr.IsLoopback() || name == "localhost"
 }

@@ -5,7 +5,9 @@ package sites
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"strings"
 
 	"holon/modules/org"
 	"holon/transport/status"
@@ -23,6 +25,12 @@ type Site struct {
 	PasskeyDomain string
 }
 
+// Host returns the site's host, with its port if it has one.
+func (s Site) Host() string {
+	_, host, _ := strings.Cut(s.Origin, "://")
+	return host
+}
+
 // Settings has the validated settings user.url, user.mail.url, user.origins and user.passkey_domain. Each may be empty.
 type Settings struct {
 	URL, MailURL  string
@@ -32,7 +40,7 @@ type Settings struct {
 	LocalURL func() string
 }
 
-// Sites finds the site of a request. Find and Trusts may call the org module, so call them outside a transaction.
+// Sites finds the site of a request. Its methods with a context may call the org module, so call them outside a transaction.
 type Sites struct {
 	public, mail  origin
 	configured    []origin
@@ -112,10 +120,42 @@ func (s *Sites) Trusts(ctx context.Context, site Site, accountID string) (bool, 
 	return info.IsRegistered && (isInOwnDomain || info.IsMember), nil
 }
 
+// LinkOrigin returns the origin for a link that is mailed to an account after a request to a host. It returns "" if the link must use
+// the configured address.
+func (s *Sites) LinkOrigin(ctx context.Context, host, accountID string) (string, error) {
+	name, port, ok := splitHost(host)
+	if !ok || !s.isConfigured(name, port) && s.standsForMailURL(name) {
+		return "", nil
+	}
+	site, err := s.Find(ctx, host)
+	if errors.Is(err, ErrUnknownSite) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	isTrusted, err := s.Trusts(ctx, site, accountID)
+	if !isTrusted {
+		return "", err
+	}
+	return site.Origin, nil
+}
+
+func (s *Sites) isConfigured(name, port string) bool {
+	return slices.ContainsFunc(s.configured, func(o origin) bool { return o.hasHost(name, port) })
+}
+
+// standsForMailURL reports whether a host name means the configured address of links. So does localhost, because a front end's
+// development server puts that name into the requests that it passes on.
+func (s *Sites) standsForMailURL(name string) bool {
+	base := cmp.Or(s.mail, s.public)
+	return base != origin{} && (name == base.name || isLocalhost(name))
+}
+
 // findOwn returns the origin of a host that is configured, or that is this machine during development.
 func (s *Sites) findOwn(name, port string) (origin, bool) {
 	for _, o := range s.configured {
-		if o == newOrigin(o.scheme, name, port) {
+		if o.hasHost(name, port) {
 			return o, true
 		}
 	}

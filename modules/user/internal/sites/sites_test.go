@@ -118,6 +118,21 @@ func TestTrusts(t *testing.T) {
 	}
 }
 
+func TestLinkOriginInDevelopment(t *testing.T) {
+	t.Parallel()
+	for _, row := range []struct{ mailURL, host, want string }{
+		{host: "localhost:9000", want: "http://localhost:9000"},
+		{host: "", want: ""},
+		{mailURL: "http://localhost:5173", host: "127.0.0.1:8080", want: ""},
+		{mailURL: "http://localhost:5173", host: "south.localhost:9000", want: "http://south.localhost:9000"},
+	} {
+		s := sites.New(sites.Settings{MailURL: row.mailURL, LocalURL: localURL}, nil)
+		origin, err := s.LinkOrigin(t.Context(), row.host, "ada")
+		require.NoError(t, err)
+		require.Equal(t, row.want, origin, "%+v", row)
+	}
+}
+
 type outage struct{}
 
 func (outage) FindHost(context.Context, org.HostQuery) (org.HostInfo, error) {

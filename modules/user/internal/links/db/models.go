@@ -22,4 +22,6 @@ type MailQueue struct {
 	Attempts  int64
 	Failure   string
 	GivenUp   bool
+	Host      string
+	DueOffset int64
 }

@@ -10,8 +10,8 @@ import (
 )
 
 const addMail = `-- name: AddMail :exec
-INSERT INTO mail_queue (id, kind, account_id, address, queued_at, due_at, attempts, failure, given_up)
-VALUES ($1, $2, $3, $4, $5, $6, 0, '', false)
+INSERT INTO mail_queue (id, kind, account_id, address, host, queued_at, due_at, due_offset, attempts, failure, given_up)
+VALUES ($1, $2, $3, $4, $5, $6, $7, $8, 0, '', false)
 `
 
 type AddMailParams struct {
@@ -19,8 +19,10 @@ type AddMailParams struct {
 	Kind      string
 	AccountID string
 	Address   string
+	Host      string
 	QueuedAt  int64
 	DueAt     int64
+	DueOffset int64
 }
 
 func (q *Queries) AddMail(ctx context.Context, arg AddMailParams) error {
@@ -29,14 +31,18 @@ func (q *Queries) AddMail(ctx context.Context, arg AddMailParams) error {
 		arg.Kind,
 		arg.AccountID,
 		arg.Address,
+		arg.Host,
 		arg.QueuedAt,
 		arg.DueAt,
+		arg.DueOffset,
 	)
 	return err
 }
 
 const claimMail = `-- name: ClaimMail :exec
-UPDATE mail_queue SET account_id = $1, address = $2, due_at = $3, attempts = $4 WHERE id = $5
+UPDATE mail_queue
+SET account_id = $1, address = $2, due_at = $3 + due_offset, attempts = $4
+WHERE id = $5
 `
 
 type ClaimMailParams struct {
@@ -59,7 +65,7 @@ func (q *Queries) ClaimMail(ctx context.Context, arg ClaimMailParams) error {
 }
 
 const dueMails = `-- name: DueMails :many
-SELECT id, kind, account_id, address, queued_at, due_at, attempts, failure, given_up FROM mail_queue WHERE due_at <= $1 ORDER BY due_at LIMIT $2
+SELECT id, kind, account_id, address, queued_at, due_at, attempts, failure, given_up, host, due_offset FROM mail_queue WHERE due_at - due_offset <= $1 ORDER BY due_at - due_offset LIMIT $2
 `
 
 type DueMailsParams struct {
@@ -86,6 +92,8 @@ func (q *Queries) DueMails(ctx context.Context, arg DueMailsParams) ([]MailQueue
 			&i.Attempts,
 			&i.Failure,
 			&i.GivenUp,
+			&i.Host,
+			&i.DueOffset,
 		); err != nil {
 			return nil, err
 		}
@@ -102,7 +110,8 @@ func (q *Queries) DueMails(ctx context.Context, arg DueMailsParams) ([]MailQueue
 
 const failMail = `-- name: FailMail :exec
 UPDATE mail_queue
-SET due_at = $1, failure = $2, given_up = $3, attempts = $4
+SET due_at = $1 + due_offset, failure = $2, given_up = $3,
+  attempts = $4
 WHERE id = $5 AND attempts = $6
 `
 
@@ -161,7 +170,7 @@ func (q *Queries) Link(ctx context.Context, arg LinkParams) (MailLink, error) {
 }
 
 const newestMails = `-- name: NewestMails :many
-SELECT id, kind, account_id, address, queued_at, due_at, attempts, failure, given_up FROM mail_queue ORDER BY queued_at DESC LIMIT $1
+SELECT id, kind, account_id, address, queued_at, due_at, attempts, failure, given_up, host, due_offset FROM mail_queue ORDER BY queued_at DESC LIMIT $1
 `
 
 func (q *Queries) NewestMails(ctx context.Context, limit int32) ([]MailQueue, error) {
@@ -183,6 +192,8 @@ func (q *Queries) NewestMails(ctx context.Context, limit int32) ([]MailQueue, er
 			&i.Attempts,
 			&i.Failure,
 			&i.GivenUp,
+			&i.Host,
+			&i.DueOffset,
 		); err != nil {
 			return nil, err
 		}
@@ -237,7 +248,7 @@ func (q *Queries) PutLink(ctx context.Context, arg PutLinkParams) error {
 
 const queueState = `-- name: QueueState :one
 SELECT count(CASE WHEN NOT given_up THEN 1 END) AS waiting, count(CASE WHEN given_up THEN 1 END) AS given_up,
-  CAST(coalesce(min(due_at), 0) AS bigint) AS due_at,
+  CAST(coalesce(min(due_at - due_offset), 0) AS bigint) AS due_at,
   count(CASE WHEN NOT given_up AND failure <> '' THEN 1 END) AS failing,
   CAST(coalesce(max(CASE WHEN NOT given_up THEN failure END), '') AS text) AS failure
 FROM mail_queue
@@ -366,7 +377,7 @@ func (q *Queries) RemoveReplacedLinks(ctx context.Context, arg RemoveReplacedLin
 }
 
 const requeueMails = `-- name: RequeueMails :execrows
-UPDATE mail_queue SET given_up = false, attempts = 0, due_at = $1
+UPDATE mail_queue SET given_up = false, attempts = 0, due_at = $1 + due_offset
 WHERE given_up AND (account_id = $2 OR $2 = '')
 `
 

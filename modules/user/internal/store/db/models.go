@@ -72,6 +72,8 @@ type MailQueue struct {
 	Attempts  int64
 	Failure   string
 	GivenUp   bool
+	Host      string
+	DueOffset int64
 }
 
 type Revocation struct {
