@@ -55,6 +55,7 @@ require (
 	github.com/stretchr/testify v1.12.1
 	github.com/superfly/ltx v0.5.3
 	github.com/swaggest/swgui v1.8.9
+	github.com/trustelem/zxcvbn v1.0.1
 	github.com/twmb/franz-go v1.22.6
 	github.com/twmb/franz-go/pkg/kmsg v1.15.3
 	github.com/wneessen/go-mail v0.8.2

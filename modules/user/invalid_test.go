@@ -6,8 +6,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules"
 	"holon/modules/modulestest"
 	"holon/modules/user"
+	"holon/modules/user/userfx"
+	"holon/transport/contract"
 	"holon/transport/status"
 )
 
@@ -72,12 +75,39 @@ func TestPasswordLength(t *testing.T) {
 				require.Contains(t, e.Message, "password")
 			})
 		}
-		t.Run("8 characters taken", func(t *testing.T) { require.NoError(t, register(t, "a@example.com", "12345678")) })
+		t.Run("8 characters taken", func(t *testing.T) { require.NoError(t, register(t, "a@example.com", "7 herons")) })
 		t.Run("128 characters of 256 bytes taken", func(t *testing.T) {
-			long := strings.Repeat("é", 128)
+			long := strings.Repeat("é", 127) + "ö"
 			require.NoError(t, register(t, "b@example.com", long))
 			_, err := public(n).Login(t.Context(), user.LoginRequest{Email: "b@example.com", Password: long})
 			require.NoError(t, err)
 		})
 	})
+}
+
+func TestCommonPasswordsAreRefusedWhereverOneIsChosen(t *testing.T) {
+	t.Parallel()
+	all := []modules.Module{userfx.Module().Grant(user.SetPassword, "shop"), modules.New(contract.Contract{Module: "shop", Major: 1})}
+	n := modulestest.Start(t, modulestest.InProcess, all)
+	const email = "countess.ada@example.com"
+	ada, err := public(n).Register(t.Context(), user.RegisterRequest{Name: "Ada Lovelace", Email: email, Password: password})
+	require.NoError(t, err)
+	operators := modulestest.Client[user.Operators](n, "user", contract.Node)
+	owner := modulestest.Client[user.Passwords](n, "user", contract.Gateway)
+	shop := modulestest.Client[user.Passwords](n, "user", "shop")
+	for _, weak := range []string{"Password1", email, "Countess.Ada", "ada lovelace", "AdaLovelace"} {
+		errs := make(map[string]error)
+		_, errs["sign-up"] = public(n).Register(t.Context(), user.RegisterRequest{Name: ada.Name, Email: email, Password: weak})
+		_, errs["change"] = owner.ChangePassword(modulestest.As(t, ada.ID),
+			user.ChangePasswordRequest{ID: ada.ID, Current: password, Password: weak})
+		_, errs["set"] = shop.SetPassword(t.Context(), user.SetPasswordRequest{ID: ada.ID, Password: weak})
+		_, errs["operator"] = operators.AssignPassword(t.Context(), user.AssignPasswordRequest{Email: email, Password: weak})
+		for way, err := range errs {
+			t.Run(way+" "+weak, func(t *testing.T) {
+				e := modulestest.Refused(t, err, status.Invalid, "password_too_common")
+				require.NotContains(t, e.Message, weak)
+			})
+		}
+	}
+	login(t, n, email)
 }

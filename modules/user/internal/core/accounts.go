@@ -31,7 +31,7 @@ type Accounts struct {
 // Register creates an account.
 func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user.User, error) {
 	account, err := a.newAccount(ctx, req.Name, req.Email, req.ClosedByDefault)
-	if err := cmp.Or(err, validatePassword(req.Password)); err != nil {
+	if err := cmp.Or(err, validatePassword(req.Password), checkPasswordImpersonal(req.Password, account)); err != nil {
 		return user.User{}, err
 	}
 	// A client that is over its limit gets no hash. insert checks again, because other requests may use the limit up during the hashing.

@@ -16,6 +16,9 @@ func NewHasher(concurrency int) (*Hasher, error) {
 // ComparePassword and ParseHash export functions to the tests.
 var ComparePassword, ParseHash = comparePassword, parseHash
 
+// ValidatePassword exports the rules for a new password.
+var ValidatePassword = validatePassword
+
 // Hash, Matches and RunLimited export the hasher's methods.
 func (h *passwordHasher) Hash(ctx context.Context, password string) (string, error) {
 	return h.hash(ctx, password, semaphoreRequester{})

@@ -29,6 +29,9 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 	if err != nil {
 		return user.Session{}, ToStatusError(err)
 	}
+	if err := checkPasswordImpersonal(req.Password, verified.Account); err != nil {
+		return user.Session{}, err
+	}
 	hash, err := p.hasher.hash(ctx, req.Password, semaphoreRequester{names: []string{"account " + CanonicalEmail(verified.Email)}})
 	if err != nil {
 		return user.Session{}, err
@@ -129,6 +132,13 @@ func (p *Passwords) setPassword(ctx context.Context, id, password string, save p
 // HashNewPassword validates a new password for an account and returns its hash. Hashing is slow, so call it outside of a transaction.
 func (p *Passwords) HashNewPassword(ctx context.Context, id, password string) (string, error) {
 	if err := validatePassword(password); err != nil {
+		return "", err
+	}
+	account, err := readAccount(ctx, p.store.View, AccountReader.ByID, id)
+	if err != nil {
+		return "", ToStatusError(err)
+	}
+	if err := checkPasswordImpersonal(password, account); err != nil {
 		return "", err
 	}
 	return p.hasher.hash(ctx, password, semaphoreRequester{names: []string{"id " + id}})

@@ -34,5 +34,5 @@ func validatePassword(password string) error {
 	if n := utf8.RuneCountInString(password); n < user.MinPassword || n > user.MaxPassword {
 		return invalidFieldError("password", "must have %d to %d characters", user.MinPassword, user.MaxPassword)
 	}
-	return nil
+	return checkPasswordUncommon(password)
 }

@@ -51,6 +51,18 @@ func TestWhatEndsALink(t *testing.T) {
 	requireReason(t, "invalid_link", r.reset(""))
 }
 
+func TestCommonPasswordLeavesTheLinkUsable(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	r.account("ada@example.com")
+	token := r.requestToken(r.RequestReset, "ada@example.com")
+	for _, weak := range []string{"sunshine", "ada@example.com"} {
+		_, err := r.ResetPassword(t.Context(), user.ResetPasswordRequest{Token: token, Password: weak})
+		requireReason(t, "password_too_common", err)
+	}
+	require.NoError(t, r.reset(token))
+}
+
 func TestRequestsDoNotShowWhoHasAnAccount(t *testing.T) {
 	t.Parallel()
 	r := start(t, links.Settings{})
