@@ -26,6 +26,50 @@ var CheckAPIKey = contract.Method[CheckAPIKeyRequest, CheckAPIKeyReply]{Name: "u
 var IdentifyDevice = contract.Method[IdentifyDeviceRequest, Device]{Name: "user.identify_device", Idempotent: true,
 	Callers: []contract.Caller{contract.Gateway}}
 
+// SignInWithCode describes the method user.sign_in_with_code. See [Factors.SignInWithCode] for what it does.
+var SignInWithCode = contract.Method[SignInWithCodeRequest, Session]{Name: "user.sign_in_with_code",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// BeginPasskeySignIn describes the method user.begin_passkey_sign_in. See [Factors.BeginPasskeySignIn] for what it does.
+var BeginPasskeySignIn = contract.Method[BeginPasskeySignInRequest, FactorChallenge]{Name: "user.begin_passkey_sign_in", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
+// SignInWithPasskey describes the method user.sign_in_with_passkey. See [Factors.SignInWithPasskey] for what it does.
+var SignInWithPasskey = contract.Method[SignInWithPasskeyRequest, Session]{Name: "user.sign_in_with_passkey",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// ListFactors describes the method user.list_factors. See [Factors.ListFactors] for what it does.
+var ListFactors = contract.Method[ListFactorsRequest, FactorList]{Name: "user.list_factors", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
+// BeginFactor describes the method user.begin_factor. See [Factors.BeginFactor] for what it does.
+var BeginFactor = contract.Method[BeginFactorRequest, FactorChallenge]{Name: "user.begin_factor", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
+// AddFactor describes the method user.add_factor. See [Factors.AddFactor] for what it does.
+var AddFactor = contract.Method[AddFactorRequest, AddFactorReply]{Name: "user.add_factor",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// RemoveFactor describes the method user.remove_factor. See [Factors.RemoveFactor] for what it does.
+var RemoveFactor = contract.Method[RemoveFactorRequest, Session]{Name: "user.remove_factor",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// ReplaceRecoveryCodes describes the method user.replace_recovery_codes. See [Factors.ReplaceRecoveryCodes] for what it does.
+var ReplaceRecoveryCodes = contract.Method[ReplaceRecoveryCodesRequest, RecoveryCodes]{Name: "user.replace_recovery_codes",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// FindFactors describes the method user.find_factors. See [FactorAdmin.FindFactors] for what it does.
+var FindFactors = contract.Method[FindRequest, FactorList]{Name: "user.find_factors", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
+// ResetFactors describes the method user.reset_factors. See [FactorAdmin.ResetFactors] for what it does.
+var ResetFactors = contract.Method[AddressRequest, User]{Name: "user.reset_factors",
+	Callers: []contract.Caller{contract.Node}}
+
+// ReencryptFactors describes the method user.reencrypt_factors. See [FactorAdmin.ReencryptFactors] for what it does.
+var ReencryptFactors = contract.Method[ReencryptFactorsRequest, ReencryptFactorsReply]{Name: "user.reencrypt_factors", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
 // Gone describes the method user.gone. See [Census.Gone] for what it does.
 var Gone = contract.Method[GoneRequest, GoneReply]{Name: "user.gone", Idempotent: true,
 	Callers: []contract.Caller{"registry"}}
@@ -225,6 +269,17 @@ var methods = []contract.Described{
 	RevokeAPIKey,
 	CheckAPIKey,
 	IdentifyDevice,
+	SignInWithCode,
+	BeginPasskeySignIn,
+	SignInWithPasskey,
+	ListFactors,
+	BeginFactor,
+	AddFactor,
+	RemoveFactor,
+	ReplaceRecoveryCodes,
+	FindFactors,
+	ResetFactors,
+	ReencryptFactors,
 	Gone,
 	ImportAccounts,
 	MergeAccounts,

@@ -16,6 +16,7 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/internal/api"
 	"holon/modules/user/internal/core"
+	"holon/modules/user/internal/factors"
 	"holon/modules/user/internal/links"
 	"holon/modules/user/internal/providers"
 	"holon/modules/user/internal/store"
@@ -38,8 +39,8 @@ func With(o Options) modules.Module {
 	}
 	m := modules.New(user.Contract, database, store.New, newCore, o.newSender(), newMailQueue, newLinkService, newSites,
 		func() Options { return o },
-		func(c *core.Core, l *links.Service, p *providers.Service, s *Settings) (contractImplementation, *core.OrderTotals) {
-			return contractImplementation{c, l, p, publicURL{s}}, c.OrderTotals
+		func(c *core.Core, l *links.Service, p *providers.Service, f *factors.Service, s *Settings) (contractImplementation, *core.OrderTotals) {
+			return contractImplementation{c, l, p, publicURL{s}, f, f}, c.OrderTotals
 		},
 		func(c *core.Core) (*core.SignIns, *core.Tickets) { return c.SignIns, c.Tickets },
 		modules.About("accounts, sign-in, API keys and the keys of access tokens"),
@@ -57,6 +58,7 @@ func With(o Options) modules.Module {
 		modules.Run(newSigningKeyInitializer),
 		modules.Run(newMailRunner),
 		newProviders, modules.Run(newProviderRunner),
+		newFactors, modules.Run(newFactorCheck),
 		// In a program with the example shop, the module counts each user's orders. A repeated event changes nothing.
 		modules.Subscribe(contract.Subscriber{Name: "user.orders", Replayable: true, Optional: true},
 			modules.On(order.WasCreated, (*core.OrderTotals).OrderChanged),
@@ -72,7 +74,7 @@ func With(o Options) modules.Module {
 // addRoutes shows the order totals of accounts only in a program with the example shop.
 func addRoutes(a *web.API, program kernel.Placement, service user.Service, sessions user.Sessions, passwords user.Passwords,
 	roles user.Roles, links user.Links, checker user.LinkChecker, support user.Support, devices user.Devices, owners org.Owners,
-	providers user.Providers,
+	providers user.Providers, factors user.Factors,
 ) {
 	clients := api.Clients{
 		Service: service, Sessions: sessions, Passwords: passwords, Roles: roles,
@@ -83,6 +85,7 @@ func addRoutes(a *web.API, program kernel.Placement, service user.Service, sessi
 	} else {
 		api.AddRoutes(a, clients)
 	}
+	api.AddFactorRoutes(a, factors)
 }
 
 // contractImplementation implements all methods of the module's contract, by embedding core.Core and the service that handles the
@@ -92,6 +95,8 @@ type contractImplementation struct {
 	*links.Service
 	user.Providers
 	publicURL
+	user.Factors
+	user.FactorAdmin
 }
 
 func newCore(s core.Stores, mails *links.Queue, db *moduledb.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer,

@@ -35,6 +35,8 @@ type Settings struct {
 	ProviderSecrets []string           `yaml:"provider_secrets" secret:"optional" help:"client secrets of the providers, each as NAME=SECRET"`
 	ProviderPage    string             `yaml:"provider_page" help:"path or URL of your own page that finishes a sign-in through a provider; empty means /users/sign-in"`
 
+	FactorKeys []string `yaml:"factor_keys" secret:"optional" help:"keys for the secrets of time-based codes, as from openssl rand -hex 32; the first encrypts, and all decrypt; empty means that only passkeys can be second factors"`
+
 	Mail MailSettings `yaml:"mail"`
 }
 
@@ -58,6 +60,7 @@ func (s *Settings) Validate() error {
 		s.Mail.withDefaults().validate(),
 		s.validateSites(),
 		s.validateProviders(),
+		s.validateFactorKeys(),
 	)
 }
 

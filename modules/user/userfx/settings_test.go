@@ -39,6 +39,9 @@ func TestSettings(t *testing.T) {
 			func(s *userfx.Settings) { s.URL, s.PasskeyDomain = "https://shop.example.com", "ample.com" },
 			func(s *userfx.Settings) { s.URL, s.PasskeyDomain = "https://shop.example.com", "com" },
 		},
+		"factor_keys": {
+			func(s *userfx.Settings) { s.FactorKeys = []string{"hunter2"} },
+		},
 		"hashes": {
 			func(s *userfx.Settings) { s.Hashes = -1 },
 			func(s *userfx.Settings) { s.Hashes = 1025 },

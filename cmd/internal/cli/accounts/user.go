@@ -24,7 +24,8 @@ func newUserCommand(e program.CommandEnvironment) *cobra.Command {
 		newUserListCommand(e), newUserFindCommand(e), newUserSuspendCommand(e), newUserUnsuspendCommand(e), newUserImportCommand(e),
 		newUserPromoteCommand(e), newUserDemoteCommand(e), newUserRolesCommand(e),
 		newUserSetPasswordCommand(e), newUserSessionsCommand(e), newUserSignOutCommand(e), newUserRotateKeysCommand(e),
-		newUserSendResetCommand(e), newUserVerifyCommand(e), newUserMailCommand(e), newUserResendCommand(e))
+		newUserSendResetCommand(e), newUserVerifyCommand(e), newUserMailCommand(e), newUserResendCommand(e),
+		newUserResetFactorsCommand(e), newUserReencryptFactorsCommand(e))
 }
 
 func newUserListCommand(e program.CommandEnvironment) *cobra.Command {
@@ -50,7 +51,7 @@ func newUserListCommand(e program.CommandEnvironment) *cobra.Command {
 			if output == "json" {
 				items := make([]any, len(all))
 				for i, u := range all {
-					items[i] = accountJSON(e.Program, u)
+					items[i] = accountJSON(e.Program, u, user.FactorList{})
 				}
 				return terminal.PrintJSON(c, map[string]any{"items": items})
 			}
@@ -67,16 +68,25 @@ func newUserFindCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "find EMAIL", Short: "show the account that has an address", Args: cmdutil.ArgsFromUsage,
+		Use: "find EMAIL", Short: "show the account that has an address, with its second factors", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			var u user.User
 			if err := finder.Post(c, e, "/user/find", user.FindRequest{Email: args[0]}, &u); err != nil {
 				return err
 			}
-			if output == "json" {
-				return terminal.PrintJSON(c, accountJSON(e.Program, u))
+			var factors user.FactorList
+			if u.HasSecondFactor {
+				if err := finder.Post(c, e, "/user/factors", user.FindRequest{Email: args[0]}, &factors); err != nil {
+					return err
+				}
 			}
-			return writeAccounts(c.OutOrStdout(), u)
+			if output == "json" {
+				return terminal.PrintJSON(c, accountJSON(e.Program, u, factors))
+			}
+			if err := writeAccounts(c.OutOrStdout(), u); err != nil || !u.HasSecondFactor {
+				return err
+			}
+			return writeFactors(c.OutOrStdout(), factors)
 		},
 	}
 	finder.AddFlags(c)
@@ -85,16 +95,20 @@ func newUserFindCommand(e program.CommandEnvironment) *cobra.Command {
 }
 
 // accountJSON returns an account as the commands print it. It has order totals only in a program with the example shop.
-func accountJSON(p program.Program, u user.User) any {
+func accountJSON(p program.Program, u user.User, factors user.FactorList) any {
+	type account struct {
+		user.User
+		Factors user.FactorList `json:"factors,omitzero"`
+	}
 	if kernel.IsPublished(p.Modules, order.WasCreated) {
-		return u
+		return account{u, factors}
 	}
 	return struct {
-		user.User
+		account
 		// These hide the fields of User.
 		OrderCount  struct{} `json:"order_count,omitzero"`
 		OrderTotals struct{} `json:"order_totals,omitzero"`
-	}{User: u}
+	}{account: account{u, factors}}
 }
 
 func writeAccounts(w io.Writer, accounts ...user.User) error {

@@ -15,7 +15,8 @@ import (
 func TestAccountHasOrderTotalsOnlyWithTheShop(t *testing.T) {
 	t.Parallel()
 	encode := func(all ...kernel.Module) string {
-		text, err := json.Marshal(accountJSON(program.Program{Modules: all}, user.User{ID: "ada", OrderTotals: map[string]int64{}}))
+		ada := user.User{ID: "ada", OrderTotals: map[string]int64{}}
+		text, err := json.Marshal(accountJSON(program.Program{Modules: all}, ada, user.FactorList{}))
 		require.NoError(t, err)
 		return string(text)
 	}

@@ -46,6 +46,12 @@ func (h *UserHandler) mount(mux *http.ServeMux, auth *Auth) {
 	support, _ := h.Accounts.(user.Support)
 	mux.HandleFunc("POST /user/suspend", auth.commandHandler("user suspend", userModuleCommand(support, suspendCommand(false))))
 	mux.HandleFunc("POST /user/unsuspend", auth.commandHandler("user unsuspend", userModuleCommand(support, suspendCommand(true))))
+	factors, _ := h.Accounts.(user.FactorAdmin)
+	mux.HandleFunc("POST /user/factors", auth.commandHandler("user find", userModuleCommand(factors, user.FactorAdmin.FindFactors)))
+	mux.HandleFunc("POST /user/reset-factors",
+		auth.commandHandler("user reset-factors", userModuleCommand(factors, user.FactorAdmin.ResetFactors)))
+	mux.HandleFunc("POST /user/reencrypt-factors",
+		auth.commandHandler("user reencrypt-factors", userModuleCommand(factors, user.FactorAdmin.ReencryptFactors)))
 	importer, _ := h.Accounts.(user.Importer)
 	mux.HandleFunc("POST /user/import", auth.redactedCommandHandler(redactImport, "user import", userModuleCommand(importer,
 		func(m user.Importer, ctx context.Context, r user.ImportRequest) (user.ImportReply, error) {

@@ -25,6 +25,9 @@ var secretWords = []string{"pass", "password", "passwd", "passphrase", "passcode
 	"signature", "cookie", "otp", "jwt", "hash", "cvc", "cvv", "cardnumber", "card_number", "sessionid", "session_id", "_pin",
 	"recovery_code", "recoverycode", "backup_code", "backupcode", "refresh"}
 
+// secretNames suggest a secret only as a whole name. A QR code may hold the secret of a second factor.
+var secretNames = []string{"pin", "sig", "session", "qr"}
+
 var (
 	anySecretWord = "(?:" + strings.Join(secretWords, "|") + ")"
 	// secretName also matches a plural, and a further word as in password_confirmation or passwordconfirm.
@@ -59,7 +62,7 @@ func containsAny(text string, words []string) bool {
 
 func isSecretName(name string) bool {
 	lower := strings.ToLower(name)
-	return lower == "pin" || lower == "sig" || lower == "session" || containsAny(lower, secretWords) && secretName.MatchString(name)
+	return slices.Contains(secretNames, lower) || containsAny(lower, secretWords) && secretName.MatchString(name)
 }
 
 // isSecretInRequest also treats "code" as a secret: a client sends one-time codes under that name, but a response has error codes.

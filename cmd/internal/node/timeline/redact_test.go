@@ -63,6 +63,8 @@ func TestRedactBody(t *testing.T) {
 		{"application/json", `{"passwordconfirm":"x","refresh":"y","refreshed_at":1}`, `{"passwordconfirm":"***","refresh":"***","refreshed_at":1}`},
 		{"application/json", `[{"name":"password","value":"x"},{"name":"city","value":"y"}]`, `[{"name":"password","value":"***"},{"name":"city","value":"y"}]`},
 		{"application/json", `["/invites/01a2c5d8-1f7e-44c0-91a5-511390c16cfa","/reset?code=1&a=2","/reset#abc","/a/7"]`, `["/invites/***","/reset?code=***&a=2","/reset#***","/a/7"]`},
+		{"application/json", `{"qr":"data:image/png;base64,AAAA","secret":"ABC","uri":"otpauth://totp/a:b?digits=6&secret=ABC"}`,
+			`{"qr":"***","secret":"***","uri":"otpauth://totp/***"}`},
 		{"text/plain", "hunter2", ""},
 	} {
 		require.Equal(t, c.want, redactBody(tracedetail.Body{Type: c.contentType, Text: c.text}, isSecretInRequest).Text, c.text)

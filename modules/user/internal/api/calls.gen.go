@@ -14,6 +14,8 @@ type everyMethodOfTheContract interface {
 	user.Service
 	user.APIKeys
 	user.Devices
+	user.Factors
+	user.FactorAdmin
 	user.Census
 	user.Importer
 	user.Merger
@@ -50,6 +52,17 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(user.RevokeAPIKey, impl.RevokeAPIKey),
 		rpc.Handle(user.CheckAPIKey, impl.CheckAPIKey).WithoutMiddleware(),
 		rpc.Handle(user.IdentifyDevice, impl.IdentifyDevice),
+		rpc.Handle(user.SignInWithCode, impl.SignInWithCode),
+		rpc.Handle(user.BeginPasskeySignIn, impl.BeginPasskeySignIn),
+		rpc.Handle(user.SignInWithPasskey, impl.SignInWithPasskey),
+		rpc.Handle(user.ListFactors, impl.ListFactors),
+		rpc.Handle(user.BeginFactor, impl.BeginFactor),
+		rpc.Handle(user.AddFactor, impl.AddFactor),
+		rpc.Handle(user.RemoveFactor, impl.RemoveFactor),
+		rpc.Handle(user.ReplaceRecoveryCodes, impl.ReplaceRecoveryCodes),
+		rpc.Handle(user.FindFactors, impl.FindFactors),
+		rpc.Handle(user.ResetFactors, impl.ResetFactors),
+		rpc.Handle(user.ReencryptFactors, impl.ReencryptFactors),
 		rpc.Handle(user.Gone, impl.Gone).WithoutMiddleware(),
 		rpc.Handle(user.ImportAccounts, impl.ImportAccounts),
 		rpc.Handle(user.MergeAccounts, impl.MergeAccounts),
@@ -104,116 +117,138 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 // NewClient is the Client of module user. Its result implements every interface of the contract.
 func NewClient(link rpc.Link) user.Service {
 	return &generatedClient{
-		callCreateAPIKey:        rpc.Bind(link, user.CreateAPIKey),
-		callListAPIKeys:         rpc.Bind(link, user.ListAPIKeys),
-		callRevokeAPIKey:        rpc.Bind(link, user.RevokeAPIKey),
-		callCheckAPIKey:         rpc.Bind(link, user.CheckAPIKey),
-		callIdentifyDevice:      rpc.Bind(link, user.IdentifyDevice),
-		callGone:                rpc.Bind(link, user.Gone),
-		callImportAccounts:      rpc.Bind(link, user.ImportAccounts),
-		callMergeAccounts:       rpc.Bind(link, user.MergeAccounts),
-		callRequestReset:        rpc.Bind(link, user.RequestReset),
-		callResetPassword:       rpc.Bind(link, user.ResetPassword),
-		callRequestVerification: rpc.Bind(link, user.RequestVerification),
-		callVerifyEmail:         rpc.Bind(link, user.VerifyEmail),
-		callSendReset:           rpc.Bind(link, user.SendReset),
-		callMarkVerified:        rpc.Bind(link, user.MarkVerified),
-		callListMail:            rpc.Bind(link, user.ListMail),
-		callCheckLink:           rpc.Bind(link, user.CheckLink),
-		callResendMail:          rpc.Bind(link, user.ResendMail),
-		callFind:                rpc.Bind(link, user.Find),
-		callFindSessions:        rpc.Bind(link, user.FindSessions),
-		callSignOut:             rpc.Bind(link, user.SignOut),
-		callAssignPassword:      rpc.Bind(link, user.AssignPassword),
-		callAssignRoles:         rpc.Bind(link, user.AssignRoles),
-		callListAccounts:        rpc.Bind(link, user.ListAccounts),
-		callChangePassword:      rpc.Bind(link, user.ChangePassword),
-		callSetPassword:         rpc.Bind(link, user.SetPassword),
-		callFindProfiles:        rpc.Bind(link, user.FindProfiles),
-		callBeginWithProvider:   rpc.Bind(link, user.BeginWithProvider),
-		callReturnFromProvider:  rpc.Bind(link, user.ReturnFromProvider),
-		callSignInWithProvider:  rpc.Bind(link, user.SignInWithProvider),
-		callLinkIdentity:        rpc.Bind(link, user.LinkIdentity),
-		callListIdentities:      rpc.Bind(link, user.ListIdentities),
-		callUnlinkIdentity:      rpc.Bind(link, user.UnlinkIdentity),
-		callListRevocations:     rpc.Bind(link, user.ListRevocations),
-		callSetRoles:            rpc.Bind(link, user.SetRoles),
-		callRefresh:             rpc.Bind(link, user.Refresh),
-		callListSessions:        rpc.Bind(link, user.ListSessions),
-		callEndSessions:         rpc.Bind(link, user.EndSessions),
-		callIssueSession:        rpc.Bind(link, user.IssueSession),
-		callGetPublicURL:        rpc.Bind(link, user.GetPublicURL),
-		callFindByEmail:         rpc.Bind(link, user.FindByEmail),
-		callSetSuspended:        rpc.Bind(link, user.SetSuspended),
-		callSuspend:             rpc.Bind(link, user.Suspend),
-		callRegister:            rpc.Bind(link, user.Register),
-		callLogin:               rpc.Bind(link, user.Login),
-		callKeys:                rpc.Bind(link, user.Keys),
-		callGet:                 rpc.Bind(link, user.Get),
-		callUpdate:              rpc.Bind(link, user.Update),
-		callDelete:              rpc.Bind(link, user.Delete),
-		callList:                rpc.Bind(link, user.List),
-		callExists:              rpc.Bind(link, user.Exists),
-		callPromote:             rpc.Bind(link, user.Promote),
-		callRotateKeys:          rpc.Bind(link, user.RotateKeys),
-		callDemote:              rpc.Bind(link, user.Demote),
+		callCreateAPIKey:         rpc.Bind(link, user.CreateAPIKey),
+		callListAPIKeys:          rpc.Bind(link, user.ListAPIKeys),
+		callRevokeAPIKey:         rpc.Bind(link, user.RevokeAPIKey),
+		callCheckAPIKey:          rpc.Bind(link, user.CheckAPIKey),
+		callIdentifyDevice:       rpc.Bind(link, user.IdentifyDevice),
+		callSignInWithCode:       rpc.Bind(link, user.SignInWithCode),
+		callBeginPasskeySignIn:   rpc.Bind(link, user.BeginPasskeySignIn),
+		callSignInWithPasskey:    rpc.Bind(link, user.SignInWithPasskey),
+		callListFactors:          rpc.Bind(link, user.ListFactors),
+		callBeginFactor:          rpc.Bind(link, user.BeginFactor),
+		callAddFactor:            rpc.Bind(link, user.AddFactor),
+		callRemoveFactor:         rpc.Bind(link, user.RemoveFactor),
+		callReplaceRecoveryCodes: rpc.Bind(link, user.ReplaceRecoveryCodes),
+		callFindFactors:          rpc.Bind(link, user.FindFactors),
+		callResetFactors:         rpc.Bind(link, user.ResetFactors),
+		callReencryptFactors:     rpc.Bind(link, user.ReencryptFactors),
+		callGone:                 rpc.Bind(link, user.Gone),
+		callImportAccounts:       rpc.Bind(link, user.ImportAccounts),
+		callMergeAccounts:        rpc.Bind(link, user.MergeAccounts),
+		callRequestReset:         rpc.Bind(link, user.RequestReset),
+		callResetPassword:        rpc.Bind(link, user.ResetPassword),
+		callRequestVerification:  rpc.Bind(link, user.RequestVerification),
+		callVerifyEmail:          rpc.Bind(link, user.VerifyEmail),
+		callSendReset:            rpc.Bind(link, user.SendReset),
+		callMarkVerified:         rpc.Bind(link, user.MarkVerified),
+		callListMail:             rpc.Bind(link, user.ListMail),
+		callCheckLink:            rpc.Bind(link, user.CheckLink),
+		callResendMail:           rpc.Bind(link, user.ResendMail),
+		callFind:                 rpc.Bind(link, user.Find),
+		callFindSessions:         rpc.Bind(link, user.FindSessions),
+		callSignOut:              rpc.Bind(link, user.SignOut),
+		callAssignPassword:       rpc.Bind(link, user.AssignPassword),
+		callAssignRoles:          rpc.Bind(link, user.AssignRoles),
+		callListAccounts:         rpc.Bind(link, user.ListAccounts),
+		callChangePassword:       rpc.Bind(link, user.ChangePassword),
+		callSetPassword:          rpc.Bind(link, user.SetPassword),
+		callFindProfiles:         rpc.Bind(link, user.FindProfiles),
+		callBeginWithProvider:    rpc.Bind(link, user.BeginWithProvider),
+		callReturnFromProvider:   rpc.Bind(link, user.ReturnFromProvider),
+		callSignInWithProvider:   rpc.Bind(link, user.SignInWithProvider),
+		callLinkIdentity:         rpc.Bind(link, user.LinkIdentity),
+		callListIdentities:       rpc.Bind(link, user.ListIdentities),
+		callUnlinkIdentity:       rpc.Bind(link, user.UnlinkIdentity),
+		callListRevocations:      rpc.Bind(link, user.ListRevocations),
+		callSetRoles:             rpc.Bind(link, user.SetRoles),
+		callRefresh:              rpc.Bind(link, user.Refresh),
+		callListSessions:         rpc.Bind(link, user.ListSessions),
+		callEndSessions:          rpc.Bind(link, user.EndSessions),
+		callIssueSession:         rpc.Bind(link, user.IssueSession),
+		callGetPublicURL:         rpc.Bind(link, user.GetPublicURL),
+		callFindByEmail:          rpc.Bind(link, user.FindByEmail),
+		callSetSuspended:         rpc.Bind(link, user.SetSuspended),
+		callSuspend:              rpc.Bind(link, user.Suspend),
+		callRegister:             rpc.Bind(link, user.Register),
+		callLogin:                rpc.Bind(link, user.Login),
+		callKeys:                 rpc.Bind(link, user.Keys),
+		callGet:                  rpc.Bind(link, user.Get),
+		callUpdate:               rpc.Bind(link, user.Update),
+		callDelete:               rpc.Bind(link, user.Delete),
+		callList:                 rpc.Bind(link, user.List),
+		callExists:               rpc.Bind(link, user.Exists),
+		callPromote:              rpc.Bind(link, user.Promote),
+		callRotateKeys:           rpc.Bind(link, user.RotateKeys),
+		callDemote:               rpc.Bind(link, user.Demote),
 	}
 }
 
 type generatedClient struct {
-	callCreateAPIKey        func(context.Context, user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error)
-	callListAPIKeys         func(context.Context, user.ListAPIKeysRequest) (user.APIKeyPage, error)
-	callRevokeAPIKey        func(context.Context, user.RevokeAPIKeyRequest) (user.APIKey, error)
-	callCheckAPIKey         func(context.Context, user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error)
-	callIdentifyDevice      func(context.Context, user.IdentifyDeviceRequest) (user.Device, error)
-	callGone                func(context.Context, user.GoneRequest) (user.GoneReply, error)
-	callImportAccounts      func(context.Context, user.ImportRequest) (user.ImportReply, error)
-	callMergeAccounts       func(context.Context, user.MergeRequest) (user.MergeReply, error)
-	callRequestReset        func(context.Context, user.LinkRequest) (user.LinkReply, error)
-	callResetPassword       func(context.Context, user.ResetPasswordRequest) (user.User, error)
-	callRequestVerification func(context.Context, user.LinkRequest) (user.LinkReply, error)
-	callVerifyEmail         func(context.Context, user.VerifyEmailRequest) (user.User, error)
-	callSendReset           func(context.Context, user.AddressRequest) (user.User, error)
-	callMarkVerified        func(context.Context, user.AddressRequest) (user.User, error)
-	callListMail            func(context.Context, user.ListMailRequest) (user.MailQueue, error)
-	callCheckLink           func(context.Context, user.CheckLinkRequest) (user.CheckLinkReply, error)
-	callResendMail          func(context.Context, user.ResendMailRequest) (user.ResendMailReply, error)
-	callFind                func(context.Context, user.FindRequest) (user.User, error)
-	callFindSessions        func(context.Context, user.FindRequest) (user.SessionList, error)
-	callSignOut             func(context.Context, user.SignOutRequest) (user.EndSessionsReply, error)
-	callAssignPassword      func(context.Context, user.AssignPasswordRequest) (user.User, error)
-	callAssignRoles         func(context.Context, user.AssignRolesRequest) (user.User, error)
-	callListAccounts        func(context.Context, user.ListRequest) (user.Page, error)
-	callChangePassword      func(context.Context, user.ChangePasswordRequest) (user.Session, error)
-	callSetPassword         func(context.Context, user.SetPasswordRequest) (user.User, error)
-	callFindProfiles        func(context.Context, user.ProfilesRequest) (user.ProfileList, error)
-	callBeginWithProvider   func(context.Context, user.BeginWithProviderRequest) (user.ProviderChallenge, error)
-	callReturnFromProvider  func(context.Context, user.ProviderCallback) (user.ProviderRedirect, error)
-	callSignInWithProvider  func(context.Context, user.ProviderSignInRequest) (user.Session, error)
-	callLinkIdentity        func(context.Context, user.ProviderProof) (user.Identity, error)
-	callListIdentities      func(context.Context, user.ListIdentitiesRequest) (user.IdentityList, error)
-	callUnlinkIdentity      func(context.Context, user.UnlinkIdentityRequest) (user.Session, error)
-	callListRevocations     func(context.Context, user.ListRevocationsRequest) (user.RevocationPage, error)
-	callSetRoles            func(context.Context, user.SetRolesRequest) (user.User, error)
-	callRefresh             func(context.Context, user.RefreshRequest) (user.Session, error)
-	callListSessions        func(context.Context, user.ListSessionsRequest) (user.SessionList, error)
-	callEndSessions         func(context.Context, user.EndSessionsRequest) (user.EndSessionsReply, error)
-	callIssueSession        func(context.Context, user.IssueSessionRequest) (user.Session, error)
-	callGetPublicURL        func(context.Context, struct{}) (user.PublicURLReply, error)
-	callFindByEmail         func(context.Context, user.FindRequest) (user.User, error)
-	callSetSuspended        func(context.Context, user.SetSuspendedRequest) (user.User, error)
-	callSuspend             func(context.Context, user.SuspendRequest) (user.User, error)
-	callRegister            func(context.Context, user.RegisterRequest) (user.User, error)
-	callLogin               func(context.Context, user.LoginRequest) (user.Session, error)
-	callKeys                func(context.Context, user.KeysRequest) (user.KeySet, error)
-	callGet                 func(context.Context, user.GetRequest) (user.User, error)
-	callUpdate              func(context.Context, user.UpdateRequest) (user.User, error)
-	callDelete              func(context.Context, user.DeleteRequest) (user.DeleteReply, error)
-	callList                func(context.Context, user.ListRequest) (user.Page, error)
-	callExists              func(context.Context, user.ExistsRequest) (user.ExistsReply, error)
-	callPromote             func(context.Context, user.PromoteRequest) (user.User, error)
-	callRotateKeys          func(context.Context, user.RotateKeysRequest) (user.KeySet, error)
-	callDemote              func(context.Context, user.DemoteRequest) (user.User, error)
+	callCreateAPIKey         func(context.Context, user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error)
+	callListAPIKeys          func(context.Context, user.ListAPIKeysRequest) (user.APIKeyPage, error)
+	callRevokeAPIKey         func(context.Context, user.RevokeAPIKeyRequest) (user.APIKey, error)
+	callCheckAPIKey          func(context.Context, user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error)
+	callIdentifyDevice       func(context.Context, user.IdentifyDeviceRequest) (user.Device, error)
+	callSignInWithCode       func(context.Context, user.SignInWithCodeRequest) (user.Session, error)
+	callBeginPasskeySignIn   func(context.Context, user.BeginPasskeySignInRequest) (user.FactorChallenge, error)
+	callSignInWithPasskey    func(context.Context, user.SignInWithPasskeyRequest) (user.Session, error)
+	callListFactors          func(context.Context, user.ListFactorsRequest) (user.FactorList, error)
+	callBeginFactor          func(context.Context, user.BeginFactorRequest) (user.FactorChallenge, error)
+	callAddFactor            func(context.Context, user.AddFactorRequest) (user.AddFactorReply, error)
+	callRemoveFactor         func(context.Context, user.RemoveFactorRequest) (user.Session, error)
+	callReplaceRecoveryCodes func(context.Context, user.ReplaceRecoveryCodesRequest) (user.RecoveryCodes, error)
+	callFindFactors          func(context.Context, user.FindRequest) (user.FactorList, error)
+	callResetFactors         func(context.Context, user.AddressRequest) (user.User, error)
+	callReencryptFactors     func(context.Context, user.ReencryptFactorsRequest) (user.ReencryptFactorsReply, error)
+	callGone                 func(context.Context, user.GoneRequest) (user.GoneReply, error)
+	callImportAccounts       func(context.Context, user.ImportRequest) (user.ImportReply, error)
+	callMergeAccounts        func(context.Context, user.MergeRequest) (user.MergeReply, error)
+	callRequestReset         func(context.Context, user.LinkRequest) (user.LinkReply, error)
+	callResetPassword        func(context.Context, user.ResetPasswordRequest) (user.User, error)
+	callRequestVerification  func(context.Context, user.LinkRequest) (user.LinkReply, error)
+	callVerifyEmail          func(context.Context, user.VerifyEmailRequest) (user.User, error)
+	callSendReset            func(context.Context, user.AddressRequest) (user.User, error)
+	callMarkVerified         func(context.Context, user.AddressRequest) (user.User, error)
+	callListMail             func(context.Context, user.ListMailRequest) (user.MailQueue, error)
+	callCheckLink            func(context.Context, user.CheckLinkRequest) (user.CheckLinkReply, error)
+	callResendMail           func(context.Context, user.ResendMailRequest) (user.ResendMailReply, error)
+	callFind                 func(context.Context, user.FindRequest) (user.User, error)
+	callFindSessions         func(context.Context, user.FindRequest) (user.SessionList, error)
+	callSignOut              func(context.Context, user.SignOutRequest) (user.EndSessionsReply, error)
+	callAssignPassword       func(context.Context, user.AssignPasswordRequest) (user.User, error)
+	callAssignRoles          func(context.Context, user.AssignRolesRequest) (user.User, error)
+	callListAccounts         func(context.Context, user.ListRequest) (user.Page, error)
+	callChangePassword       func(context.Context, user.ChangePasswordRequest) (user.Session, error)
+	callSetPassword          func(context.Context, user.SetPasswordRequest) (user.User, error)
+	callFindProfiles         func(context.Context, user.ProfilesRequest) (user.ProfileList, error)
+	callBeginWithProvider    func(context.Context, user.BeginWithProviderRequest) (user.ProviderChallenge, error)
+	callReturnFromProvider   func(context.Context, user.ProviderCallback) (user.ProviderRedirect, error)
+	callSignInWithProvider   func(context.Context, user.ProviderSignInRequest) (user.Session, error)
+	callLinkIdentity         func(context.Context, user.ProviderProof) (user.Identity, error)
+	callListIdentities       func(context.Context, user.ListIdentitiesRequest) (user.IdentityList, error)
+	callUnlinkIdentity       func(context.Context, user.UnlinkIdentityRequest) (user.Session, error)
+	callListRevocations      func(context.Context, user.ListRevocationsRequest) (user.RevocationPage, error)
+	callSetRoles             func(context.Context, user.SetRolesRequest) (user.User, error)
+	callRefresh              func(context.Context, user.RefreshRequest) (user.Session, error)
+	callListSessions         func(context.Context, user.ListSessionsRequest) (user.SessionList, error)
+	callEndSessions          func(context.Context, user.EndSessionsRequest) (user.EndSessionsReply, error)
+	callIssueSession         func(context.Context, user.IssueSessionRequest) (user.Session, error)
+	callGetPublicURL         func(context.Context, struct{}) (user.PublicURLReply, error)
+	callFindByEmail          func(context.Context, user.FindRequest) (user.User, error)
+	callSetSuspended         func(context.Context, user.SetSuspendedRequest) (user.User, error)
+	callSuspend              func(context.Context, user.SuspendRequest) (user.User, error)
+	callRegister             func(context.Context, user.RegisterRequest) (user.User, error)
+	callLogin                func(context.Context, user.LoginRequest) (user.Session, error)
+	callKeys                 func(context.Context, user.KeysRequest) (user.KeySet, error)
+	callGet                  func(context.Context, user.GetRequest) (user.User, error)
+	callUpdate               func(context.Context, user.UpdateRequest) (user.User, error)
+	callDelete               func(context.Context, user.DeleteRequest) (user.DeleteReply, error)
+	callList                 func(context.Context, user.ListRequest) (user.Page, error)
+	callExists               func(context.Context, user.ExistsRequest) (user.ExistsReply, error)
+	callPromote              func(context.Context, user.PromoteRequest) (user.User, error)
+	callRotateKeys           func(context.Context, user.RotateKeysRequest) (user.KeySet, error)
+	callDemote               func(context.Context, user.DemoteRequest) (user.User, error)
 }
 
 func (c *generatedClient) CreateAPIKey(ctx context.Context, r user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error) {
@@ -234,6 +269,50 @@ func (c *generatedClient) CheckAPIKey(ctx context.Context, r user.CheckAPIKeyReq
 
 func (c *generatedClient) IdentifyDevice(ctx context.Context, r user.IdentifyDeviceRequest) (user.Device, error) {
 	return c.callIdentifyDevice(ctx, r)
+}
+
+func (c *generatedClient) SignInWithCode(ctx context.Context, r user.SignInWithCodeRequest) (user.Session, error) {
+	return c.callSignInWithCode(ctx, r)
+}
+
+func (c *generatedClient) BeginPasskeySignIn(ctx context.Context, r user.BeginPasskeySignInRequest) (user.FactorChallenge, error) {
+	return c.callBeginPasskeySignIn(ctx, r)
+}
+
+func (c *generatedClient) SignInWithPasskey(ctx context.Context, r user.SignInWithPasskeyRequest) (user.Session, error) {
+	return c.callSignInWithPasskey(ctx, r)
+}
+
+func (c *generatedClient) ListFactors(ctx context.Context, r user.ListFactorsRequest) (user.FactorList, error) {
+	return c.callListFactors(ctx, r)
+}
+
+func (c *generatedClient) BeginFactor(ctx context.Context, r user.BeginFactorRequest) (user.FactorChallenge, error) {
+	return c.callBeginFactor(ctx, r)
+}
+
+func (c *generatedClient) AddFactor(ctx context.Context, r user.AddFactorRequest) (user.AddFactorReply, error) {
+	return c.callAddFactor(ctx, r)
+}
+
+func (c *generatedClient) RemoveFactor(ctx context.Context, r user.RemoveFactorRequest) (user.Session, error) {
+	return c.callRemoveFactor(ctx, r)
+}
+
+func (c *generatedClient) ReplaceRecoveryCodes(ctx context.Context, r user.ReplaceRecoveryCodesRequest) (user.RecoveryCodes, error) {
+	return c.callReplaceRecoveryCodes(ctx, r)
+}
+
+func (c *generatedClient) FindFactors(ctx context.Context, r user.FindRequest) (user.FactorList, error) {
+	return c.callFindFactors(ctx, r)
+}
+
+func (c *generatedClient) ResetFactors(ctx context.Context, r user.AddressRequest) (user.User, error) {
+	return c.callResetFactors(ctx, r)
+}
+
+func (c *generatedClient) ReencryptFactors(ctx context.Context, r user.ReencryptFactorsRequest) (user.ReencryptFactorsReply, error) {
+	return c.callReencryptFactors(ctx, r)
 }
 
 func (c *generatedClient) Gone(ctx context.Context, r user.GoneRequest) (user.GoneReply, error) {

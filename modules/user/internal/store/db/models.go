@@ -35,6 +35,12 @@ type ApiKey struct {
 	ExpiresAt int64
 }
 
+type CodeGuess struct {
+	AccountID    string
+	ExpiresAt    int64
+	BlockedUntil int64
+}
+
 type DeletedAccount struct {
 	ID string
 }
@@ -44,9 +50,29 @@ type DeviceKey struct {
 	Secret []byte
 }
 
+type Factor struct {
+	ID        string
+	AccountID string
+	Kind      string
+	Name      string
+	CreatedAt int64
+	UsedAt    int64
+}
+
 type GuessMark struct {
 	Name   string
 	EndsAt int64
+}
+
+type Identity struct {
+	ID            string
+	AccountID     string
+	Issuer        string
+	Subject       string
+	Provider      string
+	Email         string
+	EmailVerified bool
+	CreatedAt     int64
 }
 
 type MailLimit struct {
@@ -74,6 +100,21 @@ type MailQueue struct {
 	GivenUp   bool
 	Host      string
 	DueOffset int64
+}
+
+type Passkey struct {
+	FactorID     string
+	CredentialID []byte
+	RpID         string
+	PublicKey    []byte
+	Transports   string
+	Flags        int64
+	SignCount    int64
+}
+
+type RecoveryCode struct {
+	AccountID string
+	Digest    []byte
 }
 
 type Revocation struct {
@@ -106,6 +147,13 @@ type SigningKey struct {
 	PrivateKey []byte
 	CreatedAt  int64
 	RetiredAt  int64
+}
+
+type TotpSecret struct {
+	FactorID   string
+	KeyID      string
+	Ciphertext []byte
+	UsedStep   int64
 }
 
 type UsedTicket struct {
