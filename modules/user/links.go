@@ -28,7 +28,7 @@ type Links interface {
 // MailAdmin lets an operator send password reset links, mark email addresses verified and list undelivered mail.
 type MailAdmin interface {
 	// SendReset queues a mail with a password reset link. Unlike RequestReset, it is not rate limited. Errors: NotFound; Unavailable
-	// "mail_not_set_up"; Conflict "email_not_confirmed" if the account's email address was changed without entering the password.
+	// "mail_not_set_up"; Conflict "email_not_confirmed" if the account's email address was set by someone else than its owner.
 	//holon:callers=node
 	SendReset(ctx context.Context, r AddressRequest) (User, error)
 

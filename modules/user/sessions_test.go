@@ -43,12 +43,12 @@ func TestWhoMayControlAnAccount(t *testing.T) {
 				return failed(modulestest.Client[user.Passwords](n, "user", "profile").SetPassword(ctx, user.SetPasswordRequest{ID: ada, Password: password}))
 			},
 		}
-		admin := []string{contract.RoleAdmin}
+		owner, admin := contract.PrincipalOf(modulestest.As(t, ada)), []string{contract.RoleAdmin}
 		for who, row := range map[string]struct {
 			contract.Principal
 			may map[string]bool
 		}{
-			"the owner":        {contract.Principal{Subject: ada}, map[string]bool{"list": true, "end": true, "change": true, "set": true}},
+			"the owner":        {owner, map[string]bool{"list": true, "end": true, "change": true, "set": true}},
 			"an admin":         {contract.Principal{Subject: "root", Roles: admin}, map[string]bool{"list": true, "end": true, "roles": true}},
 			"somebody else":    {Principal: contract.Principal{Subject: "eve"}},
 			"the owner's key":  {Principal: contract.Principal{Subject: ada, Key: "k", Scopes: []string{contract.ScopeAll}}},

@@ -50,7 +50,8 @@ func TestToken(t *testing.T) {
 			require.NotContains(t, claims, "roles")
 			require.NoError(t, uuid.Validate(claims["sid"].(string)))
 			require.Contains(t, claims, "rev")
-			require.Len(t, claims, 8, "nothing else: %v", claims)
+			require.Equal(t, claims["iat"], claims["auth_time"])
+			require.Len(t, claims, 9, "nothing else: %v", claims)
 		})
 		t.Run("good for an hour from now", func(t *testing.T) {
 			iat, err := claims.GetIssuedAt()

@@ -53,7 +53,7 @@ func TestImport(t *testing.T) {
 	kim, err := u.Find(t.Context(), user.FindRequest{Email: "kim@example.com"})
 	require.NoError(t, err)
 	require.Equal(t, user.User{ID: "17", Name: "Kim", Email: "kim@example.com", EmailVerified: true, Roles: []string{"admin", "editor"},
-		CreatedAt: created, UpdatedAt: kim.UpdatedAt, Version: 1, OrderTotals: map[string]int64{}}, kim)
+		CreatedAt: created, UpdatedAt: kim.UpdatedAt, Version: 1, OrderTotals: map[string]int64{}, HasNoPassword: true}, kim)
 	_, err = u.Login(t.Context(), user.LoginRequest{Email: "lee@example.com"})
 	modulestest.Refused(t, err, status.Unauthenticated, "wrong_credentials")
 

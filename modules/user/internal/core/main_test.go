@@ -61,10 +61,10 @@ func (a funcPublisher) Publish(ctx context.Context, f contract.Fact) error {
 	return a.publish(ctx, f)
 }
 
-// asUser returns the context of a signed-in user.
+// asUser returns the context of a user who has signed in recently, by any clock of the tests.
 func asUser(t testing.TB, id string) context.Context {
 	t.Helper()
-	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: id})
+	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: id, SignedInAt: time.Now().AddDate(100, 0, 0)})
 }
 
 // start returns a started core over the real store.

@@ -94,8 +94,10 @@ func (u sessionFixture) isRevoked(s user.Session) bool {
 
 type tokenClaims struct {
 	jwt.RegisteredClaims
-	Rev   int64    `json:"rev"`
-	Roles []string `json:"roles"`
+	Rev        int64           `json:"rev"`
+	Roles      []string        `json:"roles"`
+	SignedInAt jwt.NumericDate `json:"auth_time"`
+	Methods    []string        `json:"amr"`
 }
 
 func claimsOf(t *testing.T, s user.Session) (c tokenClaims) {

@@ -165,11 +165,16 @@ func (r *replica) reset(token string) error {
 }
 
 func (r *replica) as(id string) context.Context {
-	return contract.WithPrincipal(r.t.Context(), contract.Principal{Subject: id})
+	return contract.WithPrincipal(r.t.Context(), contract.Principal{Subject: id, SignedInAt: r.now()})
 }
 
+// changeEmail changes an address as the account's owner, or as an admin if current is empty.
 func (r *replica) changeEmail(id, email, current string) (user.User, error) {
-	return r.core.Update(r.as(id), user.UpdateRequest{ID: id, Email: &email, CurrentPassword: current})
+	ctx := r.as(id)
+	if current == "" {
+		ctx = contract.WithPrincipal(ctx, contract.Principal{Subject: "root", Roles: []string{contract.RoleAdmin}, SignedInAt: r.now()})
+	}
+	return r.core.Update(ctx, user.UpdateRequest{ID: id, Email: &email, CurrentPassword: current})
 }
 
 func (r *replica) exec(statement string) {

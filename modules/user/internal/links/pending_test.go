@@ -54,7 +54,13 @@ func TestNewAddressCountsWhenItsLinkIsUsed(t *testing.T) {
 	require.NoError(t, r.verify(r.requestChange(id, "thief@example.com", "")))
 	r.deliver()
 	r.request(r.RequestReset, "thief@example.com")
-	require.Empty(t, r.deliver(), "a change without the password allows no reset")
+	require.Empty(t, r.deliver(), "an admin's change allows no reset")
+
+	_, err = r.core.Update(r.as(id), user.UpdateRequest{ID: id, Email: new("own@example.com")})
+	require.NoError(t, err)
+	require.NoError(t, r.verify(tokenOf(r.deliver()[0])))
+	r.deliver()
+	r.requestToken(r.RequestReset, "own@example.com")
 }
 
 func TestPendingAddressReservesNothing(t *testing.T) {

@@ -180,7 +180,7 @@ func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.Us
 			return user.User{}, err
 		}
 		if a.EmailUnconfirmed {
-			return user.User{}, status.New(status.Conflict, "email_not_confirmed", "this address was set without the account's password, so it may not be the owner's").
+			return user.User{}, status.New(status.Conflict, "email_not_confirmed", "the account's owner has not confirmed this address").
 				With(status.DetailHint, "if you know that it is, run holon user verify EMAIL first")
 		}
 		return a.Profile(), s.queue.enqueueMail(ctx, newMail{kind: user.MailReset, accountID: a.ID, address: a.Email})

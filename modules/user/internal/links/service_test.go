@@ -187,7 +187,7 @@ func TestNewPasswordLetsALockedOutOwnerIn(t *testing.T) {
 	require.NoError(t, login(password, "203.0.113.1"))
 }
 
-func TestTokenAloneCannotTakeAnAccount(t *testing.T) {
+func TestAdminCannotTakeAnAccount(t *testing.T) {
 	t.Parallel()
 	r := start(t, links.Settings{Notify: true})
 	id := r.account("kim@example.com")

@@ -43,7 +43,7 @@ const (
 var retryBackoff = wake.Backoff{Min: 5 * time.Second, Max: 10 * time.Minute}
 
 // errUnconfirmedAddress ends a reset mail as given up instead of dropping it unseen, because its owner needs an operator.
-var errUnconfirmedAddress = fmt.Errorf("%w: the address was set without the account's password; if it is the owner's, "+
+var errUnconfirmedAddress = fmt.Errorf("%w: the account's owner has not confirmed the address; if it is theirs, "+
 	"run holon user verify EMAIL and holon user resend EMAIL", mail.ErrUndeliverable)
 
 // Worker sends the queued mails, one at a time. Each replica of the module runs one Worker.
