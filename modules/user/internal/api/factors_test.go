@@ -45,6 +45,7 @@ func TestFactorRoutes(t *testing.T) {
 		refusal := n.Do(t, modulestest.Request{
 			Method: http.MethodPost, Path: "/sessions", Body: object{"email": "ada@example.com", "password": modulestest.Password},
 		}).Problem(t, http.StatusUnauthorized, "second_factor_required")
+		require.Equal(t, "totp", refusal["factors"])
 		signInToken := refusal["sign_in_token"]
 		post("/sessions/second-factor", "", object{"sign_in_token": signInToken, "code": code}).Problem(t, http.StatusUnauthorized, "wrong_code")
 		post("/sessions/second-factor", "", object{"sign_in_token": signInToken, "code": recoveryCodes[0]}).

@@ -64,7 +64,7 @@ func addRoutes[P any](a *web.API, c Clients, aboutETag string, toProfile func(us
 		About: "Returns an access token for the Authorization header of other requests, and a refresh token to renew it. " +
 			"Keep the response's header Device-Token, and send it with the next sign-in: strangers' wrong passwords then cannot lock you out. " +
 			"A browser does that with a cookie. " +
-			"If the account needs a second factor, the response is 401, and its details have the sign_in_token for that step.",
+			"If the account needs a second factor, the response is 401, with the further members sign_in_token and factors.",
 		Access: web.Public, Status: http.StatusCreated, NeedsClient: true, AdmitsDevices: true,
 		Codes: []status.Code{status.Unauthenticated, status.PermissionDenied, status.Exhausted}}, r.login)
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/.well-known/jwks.json", ID: "get-keys",
