@@ -1,11 +1,13 @@
 package core
 
 import (
+	"crypto/sha256"
+	_ "embed"
 	"slices"
+	"sort"
 	"strings"
 	"unicode/utf8"
 
-	"github.com/trustelem/zxcvbn/frequency"
 	"golang.org/x/text/unicode/norm"
 
 	"holon/modules/user"
@@ -41,15 +43,26 @@ func checkPasswordImpersonal(password string, a Account) error {
 
 func foldPassword(text string) string { return strings.ToLower(norm.NFC.String(text)) }
 
-// isListedPassword searches all lists of zxcvbn, because its list of passwords leaves out those that rank higher as names or words. The
-// search takes far less time than a hash, so an index would only cost memory.
+// listedDigests has the sorted digests of the passwords, names and words that zxcvbn knows. TestListedPasswords makes it from that
+// library. Importing the library here would add 2 MB to each program, and copy 1.5 MB to the heap at each start.
+//
+//go:generate go test -run TestListedPasswords . -update
+//go:embed common_passwords.bin
+var listedDigests string
+
+const listedDigestSize = 8
+
+func listedDigest(password string) string {
+	sum := sha256.Sum256([]byte(password))
+	return string(sum[:listedDigestSize])
+}
+
 func isListedPassword(password string) bool {
-	for _, list := range frequency.FrequencyLists {
-		if slices.Contains(list, password) {
-			return true
-		}
-	}
-	return false
+	digest := listedDigest(password)
+	_, found := sort.Find(len(listedDigests)/listedDigestSize, func(i int) int {
+		return strings.Compare(digest, listedDigests[i*listedDigestSize:][:listedDigestSize])
+	})
+	return found
 }
 
 // repeatsShortText reports whether a password only repeats a text that is too short to be one, as "abcabcabc" does.

@@ -1,11 +1,17 @@
 package core_test
 
 import (
+	"flag"
+	"os"
+	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
+	"github.com/trustelem/zxcvbn/frequency"
 
+	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/transport/status"
 )
@@ -24,10 +30,27 @@ func TestCommonPasswords(t *testing.T) {
 	}
 }
 
-func BenchmarkValidatePassword(b *testing.B) {
-	for b.Loop() {
-		if err := core.ValidatePassword("7 herons"); err != nil {
-			b.Fatal(err)
+// TestListedPasswords checks that every entry of zxcvbn is refused. With -update, it writes their digests instead.
+//
+// It takes all lists, because the list of passwords leaves out those that rank higher as names or words, such as "jennifer".
+func TestListedPasswords(t *testing.T) {
+	t.Parallel()
+	var listed []string
+	for _, list := range frequency.FrequencyLists {
+		listed = append(listed, list...)
+	}
+	listed = slices.DeleteFunc(listed, func(password string) bool { return utf8.RuneCountInString(password) < user.MinPassword })
+	require.Greater(t, len(listed), 40_000)
+	if flag.Lookup("update").Value.String() == "true" { // the flag of package modulestest
+		var digests []string
+		for _, password := range listed {
+			digests = append(digests, core.ListedDigest(password))
 		}
+		slices.Sort(digests)
+		require.NoError(t, os.WriteFile("common_passwords.bin", []byte(strings.Join(digests, "")), 0o644))
+		return
+	}
+	for _, password := range listed {
+		require.Error(t, core.ValidatePassword(password), "%q is accepted: run go generate", password)
 	}
 }

@@ -19,6 +19,9 @@ var ComparePassword, ParseHash = comparePassword, parseHash
 // ValidatePassword exports the rules for a new password.
 var ValidatePassword = validatePassword
 
+// ListedDigest exports the digest of a common password.
+var ListedDigest = listedDigest
+
 // Hash, Matches and RunLimited export the hasher's methods.
 func (h *passwordHasher) Hash(ctx context.Context, password string) (string, error) {
 	return h.hash(ctx, password, semaphoreRequester{})
