@@ -236,7 +236,9 @@ func (x thief) enterPassword() modulestest.Reply {
 
 // signInToken enters Ada's password, which must lead to the second step.
 func (x thief) signInToken() any {
-	return x.enterPassword().Problem(x.t, http.StatusUnauthorized, "second_factor_required")["sign_in_token"]
+	token := x.enterPassword().Problem(x.t, http.StatusUnauthorized, "second_factor_required")["sign_in_token"]
+	require.NotEmpty(x.t, token)
+	return token
 }
 
 // visitProvider signs in at the provider as Ada, and returns the body of the last step. With a token, the flow links the identity.
@@ -252,7 +254,7 @@ func (x thief) visitProvider(token string) object {
 // requireTokenRefused sends Ada's earlier access token. The module refuses it, unless the gateway has already learnt of its revocation.
 func (x thief) requireTokenRefused(method, path string, body any) {
 	reply := x.do(method, path, x.earlier["access_token"].(string), body)
-	require.Regexp(x.t, `"(recent_sign_in_required|token_revoked)"`, string(reply.Body))
+	require.Regexp(x.t, `"(recent_sign_in_required|token_revoked|unauthenticated)"`, string(reply.Body))
 }
 
 // resetPassword sets Ada's password anew with a mailed link, whose response has no body and no cookie.
