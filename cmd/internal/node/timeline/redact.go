@@ -25,8 +25,8 @@ var secretWords = []string{"pass", "password", "passwd", "passphrase", "passcode
 	"signature", "cookie", "otp", "jwt", "hash", "cvc", "cvv", "cardnumber", "card_number", "sessionid", "session_id", "_pin",
 	"recovery_code", "recoverycode", "backup_code", "backupcode", "refresh"}
 
-// secretNames suggest a secret only as a whole name. A QR code may hold the secret of a second factor.
-var secretNames = []string{"pin", "sig", "session", "qr"}
+// secretNames suggest a secret only as a whole name. A QR code may hold the secret of a second factor, and a ticket that of a sign-in.
+var secretNames = []string{"pin", "sig", "session", "qr", "ticket"}
 
 var (
 	anySecretWord = "(?:" + strings.Join(secretWords, "|") + ")"

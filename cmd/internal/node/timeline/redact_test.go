@@ -42,6 +42,7 @@ func TestRedactNamedJSON(t *testing.T) {
 		{"make-backup-codes", `[["a"],["b"]]`, `"***"`},
 		{"user.reset_password", `[{"code":"1","user":"ada"}]`, `[{"code":"***","user":"ada"}]`},
 		{"invite", `"https://shop.example/join/abc"`, `"https://shop.example/***"`},
+		{"sign in", `{"ticket":"abc","ticket_id":7}`, `{"ticket":"***","ticket_id":7}`},
 		{"invite", `{"cut off`, ""},
 	} {
 		require.Equal(t, c.want, RedactNamedJSON(c.name, []byte(c.value)), c.name)
