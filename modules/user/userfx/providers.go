@@ -3,7 +3,6 @@ package userfx
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -81,21 +80,17 @@ func (s *Settings) providerSecret(name string) string {
 
 func newProviders(settings *Settings, node modules.Node, db *moduledb.DB, signIns *core.SignIns, tickets *core.Tickets, known *sites.Sites,
 	log *slog.Logger,
-) (*providers.Service, error) {
+) *providers.Service {
 	clients := make([]*idp.Client, len(settings.Providers))
 	for i, p := range settings.Providers {
 		p = p.WithDefaults()
 		p.ClientSecret = cmp.Or(p.ClientSecret, settings.providerSecret(p.Name))
-		if p.ClientSecret == "" {
-			return nil, fmt.Errorf("the provider %s has no client secret: add %[1]s=SECRET to user.provider_secrets, "+
-				"which the variable HOLON_USER_PROVIDER_SECRETS can set", p.Name)
-		}
 		clients[i] = idp.New(p, idp.NewTransport(node.Roots))
 	}
 	return providers.New(providers.Params{
 		Providers: clients, Page: cmp.Or(settings.ProviderPage, defaultProviderPage), DB: db, SignIns: signIns, Tickets: tickets,
 		Sites: known, Log: log, Now: time.Now,
-	}), nil
+	})
 }
 
 func newProviderRunner(s *providers.Service) modules.Runner { return s }

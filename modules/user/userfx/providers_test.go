@@ -34,11 +34,7 @@ func TestProviderNeedsASecretAndAPublicAddress(t *testing.T) {
 		require.NoError(t, err)
 		c, err := core.New(store.New(db), nil, core.Settings{MaxConcurrentHashes: 1}, nil)
 		require.NoError(t, err)
-		service, err := newProviders(&s, modules.Node{}, db, c.SignIns, c.Tickets, newSites(&s, modules.Node{}, nil), log)
-		if err != nil {
-			return err
-		}
-		return service.Start(t.Context())
+		return newProviders(&s, modules.Node{}, db, c.SignIns, c.Tickets, newSites(&s, modules.Node{}, nil), log).Start(t.Context())
 	}
 	s := Settings{Providers: []ProviderSettings{{Preset: "github", ClientID: "shop"}}}
 	require.ErrorContains(t, start(s), "add github=SECRET to user.provider_secrets")

@@ -31,7 +31,7 @@ type Settings struct {
 	RequireSecondFactor bool          `yaml:"require_second_factor" help:"make each user set up a second factor at the next sign-in; sessions without one end at their next refresh"`
 	RecentSignIn        time.Duration `yaml:"recent_sign_in" help:"how long after a sign-in a user may change the address or a factor, or delete the account; 1m to 1h"`
 
-	Providers       []ProviderSettings `yaml:"providers" help:"identity providers through which users can sign in; each needs preset or issuer, and client_id"`
+	Providers       []ProviderSettings `yaml:"providers" help:"identity providers for signing in, such as {preset: google, client_id: ID} or {name: staff, issuer: URL, client_id: ID}"`
 	ProviderSecrets []string           `yaml:"provider_secrets" secret:"optional" help:"client secrets of the providers, each as NAME=SECRET"`
 	ProviderPage    string             `yaml:"provider_page" help:"path or URL of your own page that finishes a sign-in through a provider; empty means /users/sign-in"`
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/text/unicode/norm"
+
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/providers/idp"
@@ -161,6 +163,9 @@ func (s *Service) identify(ctx context.Context, f flow, response idp.Response) (
 	}
 	if core.ValidateEmail(person.Email) != nil {
 		person.Email = ""
+	}
+	// An account's address has composed letters. Composing can give another mailbox, as when the Kelvin sign becomes K.
+	if person.Email == "" || !norm.NFC.IsNormalString(person.Email) {
 		person.IsEmailVerified = false
 	}
 	return person, nil

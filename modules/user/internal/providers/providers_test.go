@@ -2,7 +2,6 @@ package providers_test
 
 import (
 	"net/http"
-	"net/url"
 	"regexp"
 	"strings"
 	"sync"
@@ -19,7 +18,7 @@ import (
 	"holon/transport/runtime/testkit/testenv"
 )
 
-// TestProviders runs its cases against oidc-provider, with each module on its own node. The cases share the nodes, so each has its own users.
+// TestProviders runs its cases against oidc-provider, with each module on its own node. They share the nodes, but no users.
 func TestProviders(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -49,9 +48,11 @@ func TestProviders(t *testing.T) {
 
 func testFirstSignIn(t *testing.T, b browser) {
 	first := b.session("ada@example.com")
-	require.Equal(t, profile{Name: "ada", Email: "ada@example.com", EmailVerified: true, HasNoPassword: true}, b.with(first.AccessToken).profile())
+	want := profile{Name: "ada", Email: "ada@example.com", EmailVerified: true, HasNoPassword: true}
+	require.Equal(t, want, b.with(first.AccessToken).profile())
 	require.Equal(t, first.UserID, b.through("twin").session("ada@example.com").UserID, "the provider's name is no part of an identity")
 	require.False(t, b.with(b.session("unverified:bob@example.com").AccessToken).profile().EmailVerified)
+	require.False(t, b.with(b.session("\u212Aate@example.com").AccessToken).profile().EmailVerified, "that is not Kate's mailbox")
 
 	longName := strings.Repeat("a", user.MaxName+1)
 	require.Equal(t, longName[1:], b.with(b.session(longName+"@example.com").AccessToken).profile().Name)
@@ -205,9 +206,7 @@ func awaitResetToken(t *testing.T, n *modulestest.Node) string {
 	link := regexp.MustCompile(`reset-password#token=(\S+)`)
 	for count := 1; ; count++ {
 		if found := link.FindStringSubmatch(n.AwaitMails(t, count)[count-1].Text); found != nil {
-			token, err := url.QueryUnescape(found[1])
-			require.NoError(t, err)
-			return token
+			return found[1]
 		}
 	}
 }

@@ -3,6 +3,7 @@ package providers
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -50,9 +51,14 @@ func New(p Params) *Service {
 	return s
 }
 
-// Start logs the redirect URI of each provider, and fails if there is none. It contacts no provider.
+// Start checks the providers' settings, and logs their redirect URIs. It contacts no provider. New does not check them, because commands
+// such as "holon new deploy" construct the module without its secrets.
 func (s *Service) Start(context.Context) error {
 	for _, p := range s.providers {
+		if !p.HasSecret() {
+			return fmt.Errorf("the provider %s has no client secret: add %[1]s=SECRET to user.provider_secrets, "+
+				"which the variable HOLON_USER_PROVIDER_SECRETS can set", p.Name())
+		}
 		if _, ok := s.sites.Main(); !ok {
 			return errors.New("user.providers needs the public address of the site: set user.url, such as https://shop.example.com")
 		}

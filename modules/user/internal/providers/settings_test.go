@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -39,9 +40,20 @@ func TestSettings(t *testing.T) {
 			s.RequireSecondFactor = true
 		})
 		b.signIn("unverified:bob@example.com").Problem(t, http.StatusForbidden, "email_not_verified")
-		b.signIn("ada@example.com").Problem(t, http.StatusUnauthorized, "second_factor_setup_required")
+		problem := b.signIn("ada@example.com").Problem(t, http.StatusUnauthorized, "second_factor_setup_required")
+		require.NotEmpty(t, problem["sign_in_token"])
+	})
+	t.Run("limit of identities", func(t *testing.T) {
+		testenv.Deep(t)
+		b := start(t, func(*userfx.Settings) {})
+		b = b.with(b.session("ada@example.com").AccessToken)
+		for i := range 19 {
+			b.link(strconv.Itoa(i))
+		}
+		b.finishLink(b.prove("more", true)).Problem(t, http.StatusConflict, "too_many_identities")
 	})
 	t.Run("own page", func(t *testing.T) {
+		testenv.Deep(t)
 		b := start(t, func(s *userfx.Settings) {
 			s.Origins = []string{"https://shop.example.org"}
 			s.ProviderPage = "/login"

@@ -15,7 +15,7 @@ import (
 	"holon/transport/status"
 )
 
-var errEmailMissing = status.New(status.PermissionDenied, "email_missing", "the provider has given no e-mail address, and an account needs one").
+var errEmailMissing = status.New(status.PermissionDenied, "email_missing", "the provider gave no e-mail address, which an account needs").
 	With(status.DetailHint, "add an address at the provider; or create an account with a password, and then link the provider to it")
 
 // SignInWithProvider implements user.Providers. Whatever the provider has checked, it never counts as the account's second factor.

@@ -14,8 +14,10 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"context"
 	_ "embed"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/cookiejar"
@@ -53,7 +55,8 @@ func Start(t testing.TB, redirectURIs ...string) Provider {
 	t.Helper()
 	client, err := json.Marshal(map[string]any{"client_id": ClientID, "client_secret": ClientSecret, "redirect_uris": redirectURIs})
 	require.NoError(t, err)
-	node := exec.Command("node", "--input-type=module", "--eval", script, string(client))
+	ctx := context.WithoutCancel(t.Context()) // the provider ends when its input is closed, also if the test process is killed
+	node := exec.CommandContext(ctx, "node", "--input-type=module", "--eval", script, string(client))
 	node.Dir = installation(t)
 	node.Stderr = t.Output()
 	input, err := node.StdinPipe()
@@ -101,20 +104,18 @@ func (p Provider) SignIn(t testing.TB, authorizationURL, login string) string {
 		}
 		return nil
 	}
-	form, err := browser.Get(authorizationURL)
-	require.NoError(t, err)
-	requireStatus(t, form, http.StatusOK)
-	redirect, err := browser.PostForm(form.Request.URL.String(), url.Values{"login": {login}})
-	require.NoError(t, err)
-	requireStatus(t, redirect, http.StatusSeeOther)
-	return redirect.Header.Get("Location")
-}
-
-// requireStatus checks the status of a response, and closes its body.
-func requireStatus(t testing.TB, r *http.Response, want int) {
-	t.Helper()
-	body, err := io.ReadAll(r.Body)
-	require.NoError(t, err)
-	require.NoError(t, r.Body.Close())
-	require.Equal(t, want, r.StatusCode, "%s %s", r.Header.Get("Location"), body)
+	send := func(method, address, form string, wantStatus int) (lastURL, location string) {
+		request, err := http.NewRequestWithContext(t.Context(), method, address, strings.NewReader(form))
+		require.NoError(t, err)
+		response, err := browser.Do(request)
+		require.NoError(t, err)
+		body, err := io.ReadAll(response.Body)
+		require.NoError(t, errors.Join(err, response.Body.Close()))
+		location = response.Header.Get("Location")
+		require.Equal(t, wantStatus, response.StatusCode, "%s %s", location, body)
+		return response.Request.URL.String(), location
+	}
+	formURL, _ := send(http.MethodGet, authorizationURL, "", http.StatusOK)
+	_, callback := send(http.MethodPost, formURL, "login="+url.QueryEscape(login), http.StatusSeeOther)
+	return callback
 }

@@ -95,6 +95,9 @@ func (c *Client) Name() string { return c.settings.Name }
 // Title returns the provider's name for users.
 func (c *Client) Title() string { return c.settings.Title }
 
+// HasSecret reports whether the settings have a client secret, without which Identify fails.
+func (c *Client) HasSecret() bool { return c.settings.ClientSecret != "" }
+
 // HasIssuer reports whether users with this User.Issuer can sign in through the client.
 func (c *Client) HasIssuer(issuer string) bool { return c.protocol.hasIssuer(issuer) }
 
@@ -138,7 +141,8 @@ func (c *Client) Identify(ctx context.Context, r Request, response Response) (Us
 
 func (c *Client) config(s *server, r Request) *oauth2.Config {
 	return &oauth2.Config{
-		ClientID: c.settings.ClientID, ClientSecret: c.settings.ClientSecret, Endpoint: s.endpoint, Scopes: s.scopes, RedirectURL: r.RedirectURI,
+		ClientID: c.settings.ClientID, ClientSecret: c.settings.ClientSecret,
+		Endpoint: s.endpoint, Scopes: s.scopes, RedirectURL: r.RedirectURI,
 	}
 }
 

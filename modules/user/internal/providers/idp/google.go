@@ -41,5 +41,6 @@ func (g google) user(c claims, _ func() (claims, error)) (User, error) {
 		return User{}, &Refusal{"only accounts of " + g.domain + " may sign in"}
 	}
 	isHosted := c.GoogleDomain != "" || strings.HasSuffix(strings.ToLower(c.Email), "@gmail.com")
-	return User{Issuer: googleIssuer, Subject: c.Subject, Name: c.Name, Email: c.Email, IsEmailVerified: isHosted && bool(c.EmailVerified)}, nil
+	isVerified := isHosted && bool(c.EmailVerified)
+	return User{Issuer: googleIssuer, Subject: c.Subject, Name: c.Name, Email: c.Email, IsEmailVerified: isVerified}, nil
 }

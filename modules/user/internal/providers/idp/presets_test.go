@@ -83,7 +83,7 @@ func TestGitHub(t *testing.T) {
 	primary := object{"email": "ada@example.com", "primary": true, "verified": true}
 	m.handlers = map[string]http.HandlerFunc{
 		gitHub + "/access_token":             m.serveToken,
-		"https://api.github.com/user":        m.withToken(object{"id": 9007199254740993, "login": "ada", "name": nil, "email": "eve@example.com"}),
+		"https://api.github.com/user":        m.withToken(object{"id": 9007199254740993, "login": "ada", "email": "eve@example.com"}),
 		"https://api.github.com/user/emails": m.withToken([]object{primary, {"email": "old@example.com", "verified": true}}),
 	}
 	want := idp.User{Issuer: gitHub, Subject: "9007199254740993", Name: "ada", Email: "ada@example.com"}

@@ -12,12 +12,12 @@ import (
 
 // Settings describe one provider. They are an item of the setting user.providers.
 type Settings struct {
-	Name         string `yaml:"name" help:"name in paths, such as the redirect URI USER_URL/sessions/providers/NAME/callback; empty means the preset"`
+	Name         string `yaml:"name" help:"name in the redirect URI, USER_URL/sessions/providers/NAME/callback; empty means the preset"`
 	Title        string `yaml:"title" help:"name that users see; empty means that of the preset, or else the name"`
 	Preset       string `yaml:"preset" help:"google, microsoft or github; empty for any other provider, which needs issuer"`
 	Issuer       string `yaml:"issuer" help:"issuer URL of an OpenID Connect provider, exactly as its discovery document has it"`
 	ClientID     string `yaml:"client_id" help:"client ID that the provider has given you"`
-	ClientSecret string `yaml:"client_secret" secret:"optional" help:"client secret; use user.provider_secrets instead to keep it out of this file"`
+	ClientSecret string `yaml:"client_secret" secret:"optional" help:"client secret; user.provider_secrets keeps it out of this file"`
 	Domain       string `yaml:"domain" help:"for the preset google: admit only the users of this Google Workspace domain"`
 	Tenant       string `yaml:"tenant" help:"for the preset microsoft: a tenant's ID, or organizations, consumers or common"`
 }
