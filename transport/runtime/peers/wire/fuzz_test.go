@@ -131,7 +131,9 @@ func fullRequest() *Request {
 	}
 	return &Request{
 		Method: "user.get", Caller: "order", Idempotent: true,
-		Principal: contract.Principal{Subject: "u1", Roles: []string{"admin", ""}, SignedInAt: time.Unix(1_800_000_000, 0).UTC(), HasSecondFactor: true},
+		Principal: contract.Principal{
+			Subject: "u1", Roles: []string{"admin", ""}, SignedInAt: time.Unix(1_800_000_000, 0).UTC(), HasSecondFactor: true,
+		},
 		Signature: contract.Signature{Text: "until\x00signature", WithSignIn: "second", By: "\x30\x82"},
 		Trace: trace.NewSpanContext(trace.SpanContextConfig{
 			TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled, TraceState: state, Remote: true,
