@@ -109,6 +109,7 @@ func New(p Params) (*API, error) {
 		return nil, err
 	}
 	d.hasSignInRoute = slices.ContainsFunc(routes.routes, func(r *RouteInfo) bool { return r.Method+" "+r.Path == signInRoute })
+	d.errors.problemRoutes = routes.problemRoutes()
 	routes.huma.OpenAPI().Components.SecuritySchemes = d.securitySchemes()
 	if len(p.Middleware) > 0 {
 		a.dispatcher.middleware = httpchain.Wrap(http.HandlerFunc(a.dispatcher.resumeAfterMiddleware), p.Middleware)

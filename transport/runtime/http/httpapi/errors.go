@@ -80,6 +80,16 @@ type errorWriter struct {
 	format ErrorFormat
 	page   ErrorPage
 	log    *slog.Logger
+	// problemRoutes has the patterns of the routes on which a request can ask for the default format; see RouteTable.OfferProblemFormat.
+	problemRoutes map[string]bool
+}
+
+// formatFor returns the format of the errors for a request.
+func (ew errorWriter) formatFor(r *http.Request) ErrorFormat {
+	if ew.problemRoutes[r.Pattern] && r.Header.Get("Holon-Errors") == "problem" {
+		return ErrorFormat{}
+	}
+	return ew.format
 }
 
 // isCustom reports whether the program has chosen its own format, or an error page.
@@ -105,7 +115,7 @@ func (ew errorWriter) reject(c huma.Context, err error) {
 
 // prepareResponse sets the headers of an error response and returns its body.
 func (ew errorWriter) prepareResponse(h http.Header, r *http.Request, p *Problem) []byte {
-	mediaType, body, err := ew.format.encode(r, p)
+	mediaType, body, err := ew.formatFor(r).encode(r, p)
 	if err != nil {
 		ew.log.ErrorContext(r.Context(), "the gateway's Errors function failed: the client gets a problem document", "err", err)
 	}

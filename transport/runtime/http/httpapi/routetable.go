@@ -43,6 +43,8 @@ type RouteTable struct {
 	schemas    openapi.Schemas
 	// errorContent describes the body of errors in the OpenAPI document.
 	errorContent map[string]*huma.MediaType
+	// problemModules are the modules that have called OfferProblemFormat.
+	problemModules []string
 	// document renders the OpenAPI document on first use, because rendering would take a tenth of a node's start-up time.
 	document   func() []byte
 	servesDocs bool
@@ -92,6 +94,24 @@ func newRouteTable(p Params, chains *chainConfig) *RouteTable {
 
 // HasOtherUsers returns Params.HasOtherUsers.
 func (t *RouteTable) HasOtherUsers() bool { return t.hasOtherUsers }
+
+// HasCookie reports whether browsers keep their tokens in cookies.
+func (t *RouteTable) HasCookie() bool { return t.conventions.cookies != nil }
+
+// OfferProblemFormat is for a module whose own pages read its errors, whatever format the program has chosen. On that module's routes, a
+// request with the header "Holon-Errors: problem" gets a Problem. Other routes ignore the header, because a format may hide things.
+func (t *RouteTable) OfferProblemFormat() { t.problemModules = append(t.problemModules, t.module) }
+
+// problemRoutes returns the patterns of the routes of the modules that have called OfferProblemFormat.
+func (t *RouteTable) problemRoutes() map[string]bool {
+	patterns := map[string]bool{}
+	for _, r := range t.routes {
+		if slices.Contains(t.problemModules, r.Module) {
+			patterns[r.Method+" "+r.Path] = true
+		}
+	}
+	return patterns
+}
 
 // PublicURL returns the URL of r as its client has sent it, before a trusted proxy or a route of the gateway changed it.
 func (t *RouteTable) PublicURL(r *http.Request) string {
