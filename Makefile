@@ -286,8 +286,8 @@ bin/js/node_modules/.package-lock.json: $(CONSOLE)/lint/package.json $(CONSOLE)/
 # Without this empty rule, make would take the lock file for a target of package-%.
 $(CONSOLE)/lint/package-lock.json: ;
 
-lint-js: bin/js/node_modules/.package-lock.json ## lint the scripts of the console, the link pages and the example, and check their types
-	cd $(CONSOLE) && "$(CURDIR)/.ci/need" npm node lint/check.mjs "$(CURDIR)/bin/js" "$(CURDIR)/modules/user/internal/api/links.js" \
+lint-js: bin/js/node_modules/.package-lock.json ## lint the scripts of the console, the built-in pages and the example, and check their types
+	cd $(CONSOLE) && "$(CURDIR)/.ci/need" npm node lint/check.mjs "$(CURDIR)/bin/js" "$(CURDIR)"/modules/user/internal/pages/js/*.js \
 	  "$(CURDIR)/modules/org/internal/api/page.js" \
 	  "$(CURDIR)"/docs/examples/grants/modules/page/static/*.js "$(CURDIR)/transport/runtime/testkit/openidtest/provider.mjs"
 

@@ -46,6 +46,8 @@ var audiences = map[string]audience{
 	"get-graph": forRegistryReaders, "list-targets": forRegistryReaders, "watch-services": forRegistryReaders,
 	"request-reset": forAll, "reset-password": forAll, "get-reset-page": forAll,
 	"request-verification": forAll, "verify-email": forAll, "get-verification-page": forAll, "check-link": forAll,
+	"get-sign-in-page": forAll, "get-sign-up-page": forAll, "get-forgot-password-page": forAll, "get-second-factor-page": forAll,
+	"get-security-page": forAll, "get-page-style": forAll, "get-sign-in-options": forAll,
 	"get-current-user": forUsers, "place-order": forUsers, "list-orders": forUsers,
 	"get-user": forOwners, "update-user": forOwners, "delete-user": forOwners,
 	"get-order": forOwnersHidden, "cancel-order": forOwnersHidden,

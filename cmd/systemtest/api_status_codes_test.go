@@ -78,6 +78,14 @@ var sampleRequests = map[string]apiRequest{
 	"get-verification-page": {method: "GET", path: "/users/verify-email"},
 	"verify-email":          {method: "POST", path: "/users/verify-email"},
 	"check-link":            {method: "POST", path: "/users/check-link"},
+
+	"get-sign-in-options":      {method: "GET", path: "/sessions/options"},
+	"get-sign-in-page":         {method: "GET", path: "/users/sign-in"},
+	"get-sign-up-page":         {method: "GET", path: "/users/sign-up"},
+	"get-forgot-password-page": {method: "GET", path: "/users/forgot-password"},
+	"get-second-factor-page":   {method: "GET", path: "/users/second-factor"},
+	"get-security-page":        {method: "GET", path: "/users/security"},
+	"get-page-style":           {method: "GET", path: "/users/pages.css"},
 }
 
 // codesTestedElsewhere lists the documented status codes that apiChecker does not produce:

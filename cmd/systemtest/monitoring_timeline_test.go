@@ -140,7 +140,7 @@ func TestTimelineKeepsNoSecrets(t *testing.T) {
 	refreshed := ada.expect(200, "POST", "/sessions/refresh", `{"refresh_token":"`+session.field(t, "refresh_token")+`"}`)
 	ada.expect(202, "POST", "/users/reset-link", `{"email":"ada@example.com"}`)
 	link := mailedToken(t, node.Dir, "reset")
-	ada.expect(422, "GET", "/users/reset-password?token="+link, "")
+	ada.expect(422, "GET", "/sessions/options?token="+link, "")
 	ada.expect(204, "POST", "/users/reset-password", `{"token":"`+link+`","password":"another horse"}`, "Traceparent", unsampledParent)
 	awaitTimeline(t, node, keptTraceID, "request body")
 

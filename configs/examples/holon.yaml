@@ -537,7 +537,7 @@ user:
     # how long a verification link is valid; 1m to 168h
     # HOLON_USER_MAIL_VERIFY_TTL
     #verify_ttl: 24h
-    # URL of your sign-in page, to which the built-in pages for links lead on; empty means the root of the site
+    # URL or path of your sign-in page, to which the built-in pages for links lead on; empty means the built-in one, or the root of the site if the gateway has no cookie
     # HOLON_USER_MAIL_SIGN_IN_PAGE
     #sign_in_page: ""
     # number of mails with a link that one IP address may cause at once, and then in each hour; 1 to 100000

@@ -71,7 +71,7 @@ func TestLinksOverSMTP(t *testing.T) {
 		require.Equal(t, http.StatusOK, page.Status, "%s", page.Body)
 		require.Equal(t, "no-store", page.Header.Get("Cache-Control"))
 		require.Equal(t, "text/html; charset=utf-8", page.Header.Get("Content-Type"))
-		sum := sha256.Sum256(regexp.MustCompile(`(?s)<script>(.*)</script>`).FindSubmatch(page.Body)[1])
+		sum := sha256.Sum256(regexp.MustCompile(`(?s)<script type="module">(.*)</script>`).FindSubmatch(page.Body)[1])
 		require.Contains(t, page.Header.Get("Content-Security-Policy"), "default-src 'none'; script-src 'sha256-"+base64.StdEncoding.EncodeToString(sum[:])+"';")
 		return path, token
 	}

@@ -118,6 +118,10 @@ var CheckLink = contract.Method[CheckLinkRequest, CheckLinkReply]{Name: "user.ch
 var ResendMail = contract.Method[ResendMailRequest, ResendMailReply]{Name: "user.resend_mail",
 	Callers: []contract.Caller{contract.Node}}
 
+// GetSignInOptions describes the method user.get_sign_in_options. See [SignInOffer.GetSignInOptions] for what it does.
+var GetSignInOptions = contract.Method[SignInOptionsRequest, SignInOptions]{Name: "user.get_sign_in_options", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
 // Find describes the method user.find. See [Operators.Find] for what it does.
 var Find = contract.Method[FindRequest, User]{Name: "user.find", Idempotent: true,
 	Callers: []contract.Caller{contract.Node}}
@@ -292,6 +296,7 @@ var methods = []contract.Described{
 	ListMail,
 	CheckLink,
 	ResendMail,
+	GetSignInOptions,
 	Find,
 	FindSessions,
 	SignOut,

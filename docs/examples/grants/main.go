@@ -26,7 +26,7 @@ func allModules() []modules.Module {
 	return []modules.Module{
 		gatewayfx.With(gatewayfx.Options{Title: "Grants", Cookie: web.Cookie{Name: "session"}}),
 		// Jobs and flows run without a user, so the application module needs a Grant to read an account or an organisation.
-		userfx.Module().Grant(user.Get, "application"),
+		userfx.With(userfx.Options{PageStyle: page.AccountStyle}).Grant(user.Get, "application"),
 		orgfx.With(orgfx.Options{Roles: []string{application.Reviewer}}).Grant(org.Get, "application"),
 		budgetfx.Module(),
 		applicationfx.Module(),

@@ -18,7 +18,7 @@ type MailSettings struct {
 	Verify     string        `yaml:"verify" help:"how email addresses are verified; optional sends a link on request, send also sends one to each new address and changes an address only when its link is used, and require also refuses sign-in until the link is used"`
 	ResetTTL   time.Duration `yaml:"reset_ttl" help:"how long a password reset link is valid; 1m to 24h"`
 	VerifyTTL  time.Duration `yaml:"verify_ttl" help:"how long a verification link is valid; 1m to 168h"`
-	SignInPage string        `yaml:"sign_in_page" help:"URL or path of your sign-in page, to which the built-in pages for links lead on; empty means the root of the site"`
+	SignInPage string        `yaml:"sign_in_page" help:"URL or path of your sign-in page, to which the built-in pages for links lead on; empty means the built-in one, or the root of the site if the gateway has no cookie"`
 	PerIP      int           `yaml:"per_ip" help:"number of mails with a link that one IP address may cause at once, and then in each hour; 1 to 100000"`
 }
 

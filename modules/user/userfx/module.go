@@ -18,6 +18,7 @@ import (
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/factors"
 	"holon/modules/user/internal/links"
+	"holon/modules/user/internal/pages"
 	"holon/modules/user/internal/providers"
 	"holon/modules/user/internal/store"
 	"holon/transport/capacity"
@@ -39,8 +40,10 @@ func With(o Options) modules.Module {
 	}
 	m := modules.New(user.Contract, database, store.New, newCore, o.newSender(), newMailQueue, newLinkService, newSites,
 		func() Options { return o },
-		func(c *core.Core, l *links.Service, p *providers.Service, f *factors.Service, s *Settings) (contractImplementation, *core.OrderTotals) {
-			return contractImplementation{c, l, p, publicURL{s}, f, f}, c.OrderTotals
+		func(c *core.Core, l *links.Service, p *providers.Service, f *factors.Service, s *Settings, mails *links.Queue,
+		) (contractImplementation, *core.OrderTotals) {
+			offer := &pages.Offer{Policy: s.coreSettings().AccountPolicy, Mails: mails, Providers: p, Factors: f}
+			return contractImplementation{c, l, p, publicURL{s}, f, f, offer}, c.OrderTotals
 		},
 		func(c *core.Core) (*core.SignIns, *core.Tickets) { return c.SignIns, c.Tickets },
 		modules.About("accounts, sign-in, API keys and the keys of access tokens"),
@@ -66,7 +69,7 @@ func With(o Options) modules.Module {
 			modules.On(order.WasCancelled, (*core.OrderTotals).OrderChanged),
 			modules.Forget((*core.OrderTotals).ForgetOrders)))
 	if !o.NoRoutes {
-		m = m.With(modules.Routes(addRoutes))
+		m = m.With(modules.Routes(addRoutes), modules.Routes(o.addPages))
 	}
 	return m
 }
@@ -97,6 +100,7 @@ type contractImplementation struct {
 	publicURL
 	user.Factors
 	user.FactorAdmin
+	user.SignInOffer
 }
 
 func newCore(s core.Stores, mails *links.Queue, db *moduledb.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer,

@@ -9,6 +9,8 @@ type Options struct {
 	// NoRoutes leaves out all HTTP routes of the user module. Another module can then offer its own routes for sign-up and sign-in.
 	// The program permits that module to call the necessary methods with Module.Grant.
 	NoRoutes bool
+	// PageStyle is CSS for the built-in pages, such as the sign-in page. Its rules win over the built-in ones.
+	PageStyle string
 	// Sender replaces the built-in SMTP client for this module's mails. It is a constructor that returns a user.Sender, and may also
 	// return an error. It can take what other constructors of the module can, such as a *slog.Logger or an fx.Lifecycle.
 	Sender any

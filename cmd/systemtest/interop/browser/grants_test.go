@@ -8,14 +8,10 @@ import (
 	"io"
 	"mime/quotedprintable"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,6 +28,8 @@ import (
 // grantsTokenTTL is the shortest life that an access token can have.
 const grantsTokenTTL = time.Minute
 
+const grantsModules = "gateway,user,org,budget,application,document,page"
+
 // grantsPublicURL begins the mailed links. The test replaces it with the gateway's address, which it learns only after the start.
 const grantsPublicURL = "https://grants.example.com"
 
@@ -44,7 +42,7 @@ func TestGrants(t *testing.T) {
 
 	t.Run("split", func(t *testing.T) {
 		t.Parallel()
-		nodes := program.StartCluster(t, t.TempDir(), []string{"gateway", "user", "org", "budget", "application", "document", "page"})
+		nodes := program.StartCluster(t, t.TempDir(), strings.Split(grantsModules, ","))
 		walkThroughGrants(t, nodes[0].URL, nodes[0].Dir)
 	})
 	t.Run("one process", func(t *testing.T) {
@@ -58,9 +56,10 @@ func TestGrants(t *testing.T) {
 		t.Parallel()
 		database := postgrestest.Database(t)
 		program.Run(t, "db", "init", database)
-		const all = "gateway,user,org,budget,application,document,page"
-		nodes := program.StartCluster(t, t.TempDir(), []string{all, all}, "--database", database)
-		walkThroughGrants(t, startRoundRobin(t, nodes), nodes[0].Dir)
+		nodes := program.StartCluster(t, t.TempDir(), []string{grantsModules, grantsModules}, "--database", database)
+		balancer := startBalancer(t)
+		balancer.serve(nodes...)
+		walkThroughGrants(t, balancer.url, nodes[0].Dir)
 	})
 }
 
@@ -79,8 +78,8 @@ func TestLiveUpdatesOnUnjoinedReplicas(t *testing.T) {
 			foundation = n.foundForGrants(t, n.signUpForGrants(t, "Ada", "ada@example.com"))
 		}
 		b := openGrants(t, n.URL+"/#org="+foundation)
-		b.fillForm("#sign-in", "email", "ada@example.com", "password", "correct horse")
-		b.clickSelector("#sign-in button")
+		b.clickSelector("a#sign-in")
+		b.signIn("ada@example.com", "correct horse")
 		b.awaitText("#live", "live")
 		// The page also loads its list when it reconnects, which must not pass for a live update.
 		evalJS[any](b, `window.reconnects = 0
@@ -148,8 +147,9 @@ func inviteReviewer(t *testing.T, owner *tab, site, dataDir string) *tab {
 	_, link, _ := strings.Cut(string(text), grantsPublicURL)
 	rita := openGrants(t, site+strings.Fields(link)[0])
 	rita.awaitText("h1", "Join South")
-	rita.fillForm("#sign-up", "name", "Rita", "password", "correct horse")
-	rita.clickSelector("#sign-up button")
+	rita.clickSelector("a#sign-up")
+	rita.signUp("Rita", "rita@example.com")
+	rita.clickSelector("#accept button")
 	rita.clickSelector(`#onward[href*="#org="]`)
 	rita.awaitText("#me", "Rita · reviewer")
 	return rita
@@ -159,14 +159,14 @@ func inviteReviewer(t *testing.T, owner *tab, site, dataDir string) *tab {
 func walkThroughGrants(t *testing.T, site, dataDir string) {
 	olga := openGrants(t, site)
 	olga.saveScreenshot(t.Name() + "-sign-in")
-	olga.fillForm("#sign-in", "email", "olga@example.com", "password", "correct horse", "name", "Olga")
-	olga.clickSelector("#sign-up")
+	olga.clickSelector("a#sign-up")
+	olga.signUp("Olga", "olga@example.com")
 	south := olga.found("South", "30000")
 	olga.awaitText("#me", "Olga · owner")
 
 	ada := openGrants(t, site+"/#org="+south)
-	ada.fillForm("#sign-in", "email", "ada@example.com", "password", "correct horse", "name", "Ada Lovelace")
-	ada.clickSelector("#sign-up")
+	ada.clickSelector("a#sign-up")
+	ada.signUp("Ada Lovelace", "ada@example.com")
 	ada.awaitText("h1", "Grants · South")
 	ada.awaitText("#me", "Ada Lovelace")
 	// Without the access cookie, the browser is as it is after a night.
@@ -246,7 +246,7 @@ func walkThroughGrants(t *testing.T, site, dataDir string) {
 	}
 
 	ada.clickSelector("#sign-out")
-	ada.awaitText("#sign-in:not([hidden])", "Apply for a grant")
+	ada.awaitText("#welcome:not([hidden])", "Apply for a grant")
 }
 
 // openGrants opens the page in a browser with its own cookies.
@@ -262,8 +262,8 @@ func (b *tab) fillForm(selector string, namesAndValues ...string) {
 	b.t.Helper()
 	for i := 0; i < len(namesAndValues); i += 2 {
 		b.awaitTrue(`(selector, name, value) => {
-			const field = document.querySelector(selector).elements.namedItem(name)
-			if (!field.checkVisibility()) return false
+			const field = document.querySelector(selector)?.elements?.namedItem(name)
+			if (!field?.checkVisibility()) return false
 			field.value = value
 			return field.dispatchEvent(new Event('input', {bubbles: true}))
 		}`, selector, namesAndValues[i], namesAndValues[i+1])
@@ -273,7 +273,7 @@ func (b *tab) fillForm(selector string, namesAndValues ...string) {
 // clickSelector waits until an element is visible, and clicks it.
 func (b *tab) clickSelector(selector string) {
 	b.t.Helper()
-	b.awaitTrue("selector => document.querySelector(selector)?.checkVisibility()", selector)
+	b.awaitTrue("selector => document.readyState === 'complete' && document.querySelector(selector)?.checkVisibility()", selector)
 	evalJS[any](b, fmt.Sprintf("document.querySelector(%q).click()", selector))
 }
 
@@ -330,17 +330,4 @@ func awaitMail(t *testing.T, dataDir, text string) (found string) {
 		})
 	}, pageTimeout, pollInterval, "no mail has the text %q", text)
 	return found
-}
-
-// startRoundRobin starts a load balancer that sends each request to the next node, and returns its URL.
-func startRoundRobin(t *testing.T, nodes []*nodetest.Node) string {
-	t.Helper()
-	var requests atomic.Int64
-	balancer := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
-		next := nodes[int(requests.Add(1))%len(nodes)]
-		r.SetURL(&url.URL{Scheme: "http", Host: strings.TrimPrefix(next.URL, "http://")})
-		r.Out.Host = r.In.Host // the gateway compares the host with the page's origin
-	}})
-	t.Cleanup(balancer.Close)
-	return balancer.URL
 }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -32,43 +33,44 @@ func TestInvitationPage(t *testing.T) {
 
 			id, link := s.invite(t, customerEmail)
 			b.visit(link)
-			b.awaitInvitationPage("This invitation is for "+customerEmail, "name")
+			b.awaitStep("This invitation is for "+customerEmail, "Create an account")
 			b.awaitText("h1", "Join "+orgName)
 			b.requireReadable("invitation-sign-up")
-			b.press("Jörg" + kb.Tab + "correct horse" + kb.Enter)
-			b.awaitInvitationPage("You are a member now.", "Continue to "+orgName)
+			b.press(kb.Enter)
+			b.awaitStep("", "name")
+			b.press("Jörg" + kb.Tab + kb.Tab + "correct horse" + kb.Enter) // the address is filled in
+			b.awaitStep("This invitation is for "+customerEmail, "Accept the invitation")
+			b.press(kb.Enter)
+			b.awaitStep("You are a member now.", "Continue to "+orgName)
 			require.Equal(t, s.node.URL+"/#org="+id, evalJS[string](b, "document.activeElement.href"))
 			require.NotContains(t, evalJS[string](b, "location.href"), "token")
 			b.requireReadable("invitation-accepted")
 			b.do(chromedp.Reload())
-			b.awaitInvitationPage("You are a member now.", "Continue to "+orgName)
+			b.awaitStep("You are a member now.", "Continue to "+orgName)
 			b.visit(link)
-			b.awaitInvitationPage("This link no longer works.", "Go to the home page")
+			b.awaitStep("This link no longer works.", "Go to the home page")
 
 			_, link = s.invite(t, customerEmail)
 			b.visit(link)
 			if cookie == "" {
 				require.Contains(t, string(s.node.RunCommand("user", "sessions", customerEmail)), "has no sessions")
-				b.awaitInvitationPage("sign up or sign in", "name")
-				b.press("Jörg" + kb.Tab + "another horse" + kb.Enter)
-				b.awaitInvitationPage("has an account already", "password")
-				b.press("wrong horse" + kb.Enter)
-				b.awaitInvitationPage("That did not work", "password")
-				evalJS[any](b, "document.activeElement.value = ''")
+				b.awaitStep("sign up or sign in", "Create an account")
+				b.press(kb.Tab + kb.Enter)
+				b.awaitStep("", "password")
 				b.press("correct horse" + kb.Enter)
-			} else {
-				b.awaitInvitationPage("This invitation is for "+customerEmail, "Accept the invitation")
-				b.press(kb.Enter)
 			}
-			b.awaitInvitationPage("You are a member now.", "Continue to "+orgName)
+			b.awaitStep("This invitation is for "+customerEmail, "Accept the invitation")
+			b.press(kb.Enter)
+			b.awaitStep("You are a member now.", "Continue to "+orgName)
 
 			if cookie != "" {
 				_, link = s.invite(t, "other@example.com")
 				b.visit(link)
-				b.awaitInvitationPage("This invitation is for other@example.com", "Accept the invitation")
+				b.awaitStep("This invitation is for other@example.com", "Accept the invitation")
 				b.press(kb.Enter)
-				b.awaitInvitationPage("sign up or sign in with that address", "name")
+				b.awaitStep("sign up or sign in with that address", "Create an account")
 			}
+			b.requireNoSecretInRequests(link)
 			b.requireNoScriptErrors()
 		})
 	}
@@ -106,9 +108,13 @@ func (s *orgSite) invite(t *testing.T, email string) (id, link string) {
 	return id, string(regexp.MustCompile(`http\S+#token=\S+`).Find(text))
 }
 
-// awaitInvitationPage waits until the page shows the message, and the focus is on the element with the given name or text.
-func (b *tab) awaitInvitationPage(message, focused string) {
+// requireNoSecretInRequests fails if the token of a link has been in the URL of a request.
+func (b *tab) requireNoSecretInRequests(link string) {
 	b.t.Helper()
-	b.awaitTrue(`(message, focused) => document.querySelector('[role=status]').innerText.includes(message) &&
-		(document.activeElement.name || document.activeElement.innerText) === focused`, message, focused)
+	_, token, _ := strings.Cut(link, "#token=")
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, requested := range b.requestURLs {
+		require.NotContains(b.t, requested, token)
+	}
 }

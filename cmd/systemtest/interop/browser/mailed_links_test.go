@@ -37,12 +37,10 @@ func TestMailedLinkPages(t *testing.T) {
 		b.awaitText("#site", strings.TrimPrefix(s.url, "http://"))
 		require.Equal(t, s.url+"/", evalJS[string](b, "document.querySelector('a').href"))
 		b.submitField("email", "ada")
-		b.awaitLinkPage("reset-bad-address", "No mail was sent, because this is not a valid email address.", "email")
-		for status, text := range map[int]string{503: "This site cannot send mail at the moment.", 502: "the mail may not come"} {
-			s.failures.Store("reset-link", status)
-			b.submitField("email", customerEmail)
-			b.awaitLinkPage("reset-"+http.StatusText(status), text, "email")
-		}
+		b.awaitLinkPage("reset-bad-address", "This is not a valid email address.", "email")
+		s.failures.Store("reset-link", http.StatusBadGateway)
+		b.submitField("email", customerEmail)
+		b.awaitLinkPage("reset-unreachable", "cannot be reached", "email")
 		s.failures.Clear()
 		link := s.requestLink(b, "reset")
 		b.awaitLinkPage("reset-requested", "If "+customerEmail+" has an account here, a new link is on its way.", "email")
@@ -50,6 +48,9 @@ func TestMailedLinkPages(t *testing.T) {
 
 		// A newer link replaces this link while its page is open.
 		b.visit(link)
+		b.awaitLinkPage("reset-form", "", "password")
+		require.NotContains(t, evalJS[string](b, "location.href"), "token")
+		b.do(chromedp.Reload())
 		b.awaitLinkPage("reset-form", "", "password")
 		require.Equal(t, http.StatusAccepted, s.node.post(t, "/users/reset-link", "", `{"email":"`+customerEmail+`"}`)["status"])
 		link = s.awaitNewLink(t, "reset")
@@ -69,7 +70,6 @@ func TestMailedLinkPages(t *testing.T) {
 		s.failures.Clear()
 		b.press(kb.Enter)
 		b.awaitLinkPage("reset-done", "Your password is set.", "Go to the home page")
-		require.NotContains(t, evalJS[string](b, "location.href"), "token")
 		require.Contains(t, s.node.post(t, "/sessions", "", `{"email":"`+customerEmail+`","password":"another horse"}`), "access_token")
 		b.do(chromedp.Reload())
 		b.awaitLinkPage("reset-reloaded", "Your password is set.", "Go to the home page")
@@ -189,8 +189,7 @@ func (b *tab) visit(address string) {
 // that the page shows no form but the focused one.
 func (b *tab) awaitLinkPage(picture, message, focused string) {
 	b.t.Helper()
-	b.awaitTrue(`(message, focused) => document.querySelector('[role=status]').innerText.includes(message) &&
-		(document.activeElement.name || document.activeElement.innerText) === focused`, message, focused)
+	b.awaitStep(message, focused)
 	require.True(b.t, evalJS[bool](b, "[...document.forms].every(form => form.checkVisibility() === form.contains(document.activeElement))"), picture)
 	b.saveScreenshot("link-" + picture)
 }

@@ -15,8 +15,6 @@ const PagePath = "/invitations/accept"
 var (
 	//go:embed page.html
 	pageHTML string
-	//go:embed page.css
-	pageStyle string
 	//go:embed page.js
 	pageScript string
 )
@@ -30,11 +28,11 @@ type pageOut struct {
 }
 
 func servePage(context.Context, *struct{}) (*pageOut, error) {
-	html := strings.NewReplacer("{{style}}", pageStyle, "{{script}}", pageScript).Replace(pageHTML)
+	html := strings.Replace(pageHTML, "{{script}}", pageScript, 1)
 	return &pageOut{
 		ContentType: "text/html; charset=utf-8", CacheControl: "no-store", ReferrerPolicy: "no-referrer", Body: []byte(html),
-		Policy: "default-src 'none'; script-src " + hashSource(pageScript) + "; style-src " + hashSource(pageStyle) +
-			"; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'",
+		Policy: "default-src 'none'; script-src " + hashSource(pageScript) + "; style-src 'self'; img-src 'self' data:; " +
+			"font-src 'self' data:; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'",
 	}, nil
 }
 

@@ -90,6 +90,7 @@ func addInvitationRoutes(a *web.API, s org.Invitations, d *directory.Directory) 
 			}
 			return joined, err
 		})
+	a.OfferProblemFormat()
 	web.Add(a, web.Route{Method: http.MethodGet, Path: PagePath, ID: "get-org-invitation-page", Summary: "Open an invitation in a browser",
 		Access: web.Public, Alone: true, Lenient: true}, servePage)
 }

@@ -23,6 +23,7 @@ type everyMethodOfTheContract interface {
 	user.MailAdmin
 	user.LinkChecker
 	user.MailResender
+	user.SignInOffer
 	user.Operators
 	user.Directory
 	user.Passwords
@@ -75,6 +76,7 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(user.ListMail, impl.ListMail),
 		rpc.Handle(user.CheckLink, impl.CheckLink),
 		rpc.Handle(user.ResendMail, impl.ResendMail),
+		rpc.Handle(user.GetSignInOptions, impl.GetSignInOptions),
 		rpc.Handle(user.Find, impl.Find),
 		rpc.Handle(user.FindSessions, impl.FindSessions),
 		rpc.Handle(user.SignOut, impl.SignOut),
@@ -145,6 +147,7 @@ func NewClient(link rpc.Link) user.Service {
 		callListMail:             rpc.Bind(link, user.ListMail),
 		callCheckLink:            rpc.Bind(link, user.CheckLink),
 		callResendMail:           rpc.Bind(link, user.ResendMail),
+		callGetSignInOptions:     rpc.Bind(link, user.GetSignInOptions),
 		callFind:                 rpc.Bind(link, user.Find),
 		callFindSessions:         rpc.Bind(link, user.FindSessions),
 		callSignOut:              rpc.Bind(link, user.SignOut),
@@ -213,6 +216,7 @@ type generatedClient struct {
 	callListMail             func(context.Context, user.ListMailRequest) (user.MailQueue, error)
 	callCheckLink            func(context.Context, user.CheckLinkRequest) (user.CheckLinkReply, error)
 	callResendMail           func(context.Context, user.ResendMailRequest) (user.ResendMailReply, error)
+	callGetSignInOptions     func(context.Context, user.SignInOptionsRequest) (user.SignInOptions, error)
 	callFind                 func(context.Context, user.FindRequest) (user.User, error)
 	callFindSessions         func(context.Context, user.FindRequest) (user.SessionList, error)
 	callSignOut              func(context.Context, user.SignOutRequest) (user.EndSessionsReply, error)
@@ -361,6 +365,10 @@ func (c *generatedClient) CheckLink(ctx context.Context, r user.CheckLinkRequest
 
 func (c *generatedClient) ResendMail(ctx context.Context, r user.ResendMailRequest) (user.ResendMailReply, error) {
 	return c.callResendMail(ctx, r)
+}
+
+func (c *generatedClient) GetSignInOptions(ctx context.Context, r user.SignInOptionsRequest) (user.SignInOptions, error) {
+	return c.callGetSignInOptions(ctx, r)
 }
 
 func (c *generatedClient) Find(ctx context.Context, r user.FindRequest) (user.User, error) {

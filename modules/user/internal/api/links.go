@@ -9,8 +9,8 @@ import (
 	"holon/transport/web"
 )
 
-// These are the paths of the links in reset and verification mails. GET serves a page, which sends the link's token to the same path
-// with POST.
+// These are the paths of the links in reset and verification mails. Package pages serves a page at each, which sends the link's token
+// to the same path with POST.
 const (
 	ResetPath  = "/users/reset-password"
 	VerifyPath = "/users/verify-email"
@@ -47,14 +47,6 @@ func addLinkRoutes(a *web.API, links user.Links, checker user.LinkChecker) {
 			state, err := checker.CheckLink(ctx, user.CheckLinkRequest{Token: in.Body.Token})
 			return &checkLinkOutput{state}, err
 		})
-
-	const aboutPage = "An HTML page for a browser. Opening it does not use up the link."
-	web.Add(a, web.Route{Method: http.MethodGet, Path: ResetPath, ID: "get-reset-page", Summary: "Open a reset link",
-		About: aboutPage, Access: web.Public, Alone: true, Yields: true},
-		linkPage{Title: "Reset your password", Button: "Set password", Password: true, Done: "Your password is set. You can sign in with it now."}.serve)
-	web.Add(a, web.Route{Method: http.MethodGet, Path: VerifyPath, ID: "get-verification-page", Summary: "Open a verification link",
-		About: aboutPage, Access: web.Public, Alone: true, Yields: true},
-		linkPage{Title: "Verify your address", Button: "Verify", Done: "Your address is verified."}.serve)
 }
 
 type linkRequestInput struct {

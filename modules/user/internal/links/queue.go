@@ -63,6 +63,9 @@ func NewQueue(d *moduledb.DB, s Settings, log *slog.Logger, r prometheus.Registe
 	return &Queue{settings: s, queries: queries, log: log, metrics: m, now: now}, err
 }
 
+// CanSend reports whether this node can send mail.
+func (q *Queue) CanSend() bool { return q.hasWorker.Load() }
+
 // AccountRegistered is called for a new account. It queues a mail with a verification link, if Settings.Verify is set.
 func (q *Queue) AccountRegistered(ctx context.Context, a core.Account, client, host string) error {
 	if !q.settings.Verify || a.EmailVerified {

@@ -65,7 +65,7 @@ func (s *Service) enqueueLinkMail(ctx context.Context, kind user.MailKind, r use
 
 // requireMailWorker fails if this node cannot send mail.
 func (s *Service) requireMailWorker(ctx context.Context) error {
-	if s.queue.hasWorker.Load() {
+	if s.queue.CanSend() {
 		return nil
 	}
 	s.noSenderLog.Do(func() {

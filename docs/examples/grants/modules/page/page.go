@@ -14,6 +14,9 @@ import (
 //go:embed index.html static
 var files embed.FS
 
+// AccountStyle gives the user module's pages, such as the sign-in page, the colours of this page.
+const AccountStyle = `:root { --accent: light-dark(#1f6b52, #6fcfab); --background: light-dark(#f4f3ef, #171a19) }`
+
 // Module declares the module, for the program's list of modules.
 func Module() modules.Module {
 	return modules.New(contract.Contract{Module: "page", Major: 1}, modules.About("the web page"),

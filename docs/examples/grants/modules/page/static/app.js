@@ -1,9 +1,10 @@
 // Connects the page's forms to the API.
-import { api, refresh, SignedOut, watch } from './session.js'
+import { api, NeedsSecondFactor, refresh, SignedOut, watch } from './session.js'
 import * as view from './view.js'
 
 const { base, byID, form } = view
 const pageSize = 20
+const requireFactor = /** @type {HTMLInputElement} */ (byID('require-factor'))
 
 /** @type {view.User} */
 let me
@@ -22,13 +23,15 @@ const toCents = euros => Math.round(Number(euros) * 100)
 /** @param {Error} error */
 function showError(error) {
   if (error instanceof SignedOut) return showSignIn()
+  const message = byID(error instanceof NeedsSecondFactor ? 'needs-factor' : 'error')
   byID('error').textContent = error.message
-  byID('error').hidden = false
+  message.hidden = false
+  message.scrollIntoView({ block: 'nearest' })
 }
 
 function showSignIn() {
   if (me) location.reload() // forgets the last user's data
-  else byID('sign-in').hidden = false
+  else byID('welcome').hidden = false
 }
 
 /**
@@ -71,10 +74,23 @@ function load() {
 async function loadAccount() {
   /** @type {view.Foundation[]} */
   const foundations = (await api('GET', '/orgs')).items
-  me.roles = foundations.find(f => f.id === view.org)?.roles ?? []
+  me.roles = foundations.some(f => f.id === view.org) ? await loadRoles() : []
   view.showAccount(foundations, me)
   if (!view.isAdmin(me)) return
   view.showMembers((await api('GET', `${base}/members`)).items, m => remove(`${base}/members/${encodeURIComponent(m.user)}`))
+}
+
+/** Returns a member's roles. A member who lacks a required second factor has none, and uses the page as an applicant does. */
+async function loadRoles() {
+  try {
+    const foundation = await api('GET', base)
+    requireFactor.checked = foundation.require_second_factor
+    return foundation.roles
+  } catch (error) {
+    if (!(error instanceof NeedsSecondFactor)) throw error
+    byID('needs-factor').hidden = false
+    return []
+  }
 }
 
 async function loadList() {
@@ -132,10 +148,11 @@ function remove(path) {
 
 /** Shows the desk if the browser has a session, as it does after a reload. */
 async function start() {
+  view.linkBack()
+  addEventListener('hashchange', view.linkBack)
   if (!(await refresh())) return showSignIn()
   me = await api('GET', '/users/me')
   await loadAccount()
-  byID('sign-in').hidden = true
   byID('account').hidden = false
   byID('found').hidden = Boolean(view.org)
   addEventListener('hashchange', () => (view.selected('org') === view.org ? load() : location.reload()))
@@ -149,12 +166,6 @@ async function start() {
   })
 }
 
-on('sign-in', 'submit', async event => {
-  const { name, email, password } = fieldsOf('sign-in')
-  if (/** @type {SubmitEvent} */ (event).submitter === byID('sign-up')) await api('POST', '/users', { name, email, password })
-  await api('POST', '/sessions', { email, password })
-  await start()
-})
 on('sign-out', 'click', () => api('DELETE', '/sessions/current').then(showSignIn))
 
 on('switch', 'change', async event => location.assign(`#org=${/** @type {HTMLSelectElement} */ (event.target).value}`))
@@ -164,6 +175,7 @@ on('invite', 'submit', async () => {
   await api('POST', `${base}/invitations`, { email, roles: [role] })
   form('invite').reset()
 })
+on('require-factor', 'change', () => api('PATCH', base, { require_second_factor: requireFactor.checked }).finally(load))
 on('fund', 'submit', async () => {
   const { name, euros } = fieldsOf('fund')
   await api('POST', `${base}/funds`, { name, cents: toCents(euros) })

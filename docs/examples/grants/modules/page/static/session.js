@@ -3,6 +3,9 @@
 /** The error for a request that needs a new sign-in. */
 export class SignedOut extends Error {}
 
+/** The error for a member who has signed in without the second factor that the foundation requires. */
+export class NeedsSecondFactor extends Error {}
+
 /** @type {number | undefined} */
 let refreshTimer
 
@@ -31,7 +34,7 @@ export async function api(method, path, content, headers = {}) {
     ? { method, headers, body: content }
     : { method, headers: { ...headers, 'Content-Type': 'application/json' }, body: JSON.stringify(content) }
   const response = await fetch(path, request)
-  if (response.status !== 401 || path === '/sessions') return read(response) // a refresh does not help a wrong password
+  if (response.status !== 401) return read(response)
   if (!(await refresh())) throw new SignedOut()
   return read(await fetch(path, request))
 }
@@ -44,6 +47,7 @@ export async function api(method, path, content, headers = {}) {
 async function read(response) {
   if (response.status === 204) return null
   const body = await response.json()
+  if (body.code === 'second_factor_required') throw new NeedsSecondFactor(body.detail)
   if (!response.ok) throw new Error(body.detail)
   return body
 }

@@ -52,6 +52,13 @@ function element(tag, properties, ...children) {
  */
 const item = (heading, note, ...beside) => element('li', {}, element('div', {}, heading, element('small', {}, note)), ...beside)
 
+/** Lets the links to the user module's pages lead back to what this page shows now. */
+export function linkBack() {
+  for (const link of document.querySelectorAll('a')) {
+    if ('returns' in link.dataset) link.href = `${link.pathname}?return_to=/${location.hash}`
+  }
+}
+
 /**
  * @param {Foundation[]} foundations those of which the user is a member
  * @param {User} me
