@@ -53,6 +53,8 @@ var audiences = map[string]audience{
 	"get-order": forOwnersHidden, "cancel-order": forOwnersHidden,
 	"refresh-session": forAll, "sign-out": forSignedIn, "list-sessions": forAccounts, "end-session": forAccounts, "end-sessions": forAccounts,
 	"change-password": forAccountOnly, "set-roles": forAdmins, "suspend-user": forAdmins, "unsuspend-user": forAdmins,
+	"sign-in-with-code": forAll, "begin-passkey-sign-in": forAll, "sign-in-with-passkey": forAll, "list-factors": forSignedIn,
+	"begin-factor": forSignedIn, "add-factor": forSignedIn, "remove-factor": forSignedIn, "replace-recovery-codes": forSignedIn,
 	"list-users": forAdmins, "confirm-order": forAdmins,
 	"lease-instance": forLeaseHolders, "renew-lease": forLeaseHolders, "end-lease": forLeaseHolders,
 }
@@ -180,6 +182,9 @@ func TestOperationPermissions(t *testing.T) {
 				got, want := w.Code, caller.wantStatus(a, module)
 				if op.id == "refresh-session" && got == 200 {
 					refresh = refreshBody(c.decodeBody(w.Body))
+				}
+				if strings.Contains(w.Body.String(), `"sign_in_expired"`) {
+					got = 200 // the caller was admitted, but the sample has no valid ticket
 				}
 				if want == 200 {
 					require.NotContains(t, []int{401, 403}, got, "%s asks for %s", who, op.id)

@@ -61,6 +61,15 @@ var sampleRequests = map[string]apiRequest{
 
 	"get-current-user": {method: "GET", path: "/users/me"},
 
+	"sign-in-with-code":      {method: "POST", path: "/sessions/second-factor"},
+	"begin-passkey-sign-in":  {method: "POST", path: "/sessions/passkey/challenge"},
+	"sign-in-with-passkey":   {method: "POST", path: "/sessions/passkey"},
+	"list-factors":           {method: "GET", path: "/users/me/factors"},
+	"begin-factor":           {method: "POST", path: "/users/me/factors/challenge"},
+	"add-factor":             {method: "POST", path: "/users/me/factors"},
+	"remove-factor":          {method: "DELETE", path: "/users/me/factors/f1"},
+	"replace-recovery-codes": {method: "POST", path: "/users/me/recovery-codes"},
+
 	"refresh-session": {method: "POST", path: "/sessions/refresh"},
 	"list-sessions":   {method: "GET", path: "/sessions"},
 	"sign-out":        {method: "DELETE", path: "/sessions/current"},
@@ -92,10 +101,14 @@ var sampleRequests = map[string]apiRequest{
 //   - Streams never end. TestRegistryWatchers and package watch test them.
 //   - TestOperationPermissions tests API keys with the wrong scope.
 //   - The tests of the user module cover too many wrong attempts, a closed sign-up and pending addresses.
+//   - They also cover second factors, whose routes need an authenticator.
 //   - TestDrain covers a node that is not ready.
 //   - A deleted account gets 404 only until the gateway learns of the deletion. The modules test that.
 //   - Only gateways of earlier releases respond to get-keys with 422, and to sign-out with 404.
 var codesTestedElsewhere = map[string][]int{
+	"sign-in-with-code": {201, 401, 403, 429}, "begin-passkey-sign-in": {200, 401, 404, 409}, "sign-in-with-passkey": {201, 401, 403, 409},
+	"list-factors": {200, 403, 404}, "begin-factor": {200, 401, 403, 404, 409}, "add-factor": {201, 401, 403, 404, 409},
+	"remove-factor": {200, 403, 404, 409}, "replace-recovery-codes": {200, 403, 404, 409},
 	"get-health": {503}, "list-targets": {200}, "register": {403, 429}, "sign-in": {403, 429}, "update-user": {429}, "watch-services": {200, 429},
 	"sign-out": {403, 404}, "change-password": {404, 429}, "place-order": {403, 404}, "get-order": {403}, "cancel-order": {403},
 	"get-keys": {422}, "verify-email": {409}, "get-current-user": {403, 404},
@@ -108,6 +121,12 @@ var sampleBodies = map[string]string{
 	"place-order": oneBookOrder,
 
 	"lease-instance": sampleLease,
+
+	"sign-in-with-code":     `{"sign_in_token":"none","code":"123456"}`,
+	"begin-passkey-sign-in": `{}`,
+	"sign-in-with-passkey":  `{"ticket":"none","credential":{}}`,
+	"begin-factor":          `{"kind":"totp"}`,
+	"add-factor":            `{"ticket":"none","code":"123456"}`,
 
 	"refresh-session": `{"refresh_token":"none"}`,
 	"change-password": `{"current_password":"correct horse","password":"correct horse"}`,
@@ -372,6 +391,9 @@ func (c *apiChecker) checkTimeoutOrFullDisk(code int, requestTimeout time.Durati
 			}),
 			failingHandler(user.Register, fail), failingHandler(user.Login, fail), failingHandler(user.Get, fail), failingHandler(user.Update, fail),
 			failingHandler(user.RequestReset, fail), failingHandler(user.ResetPassword, fail), failingHandler(user.RequestVerification, fail), failingHandler(user.VerifyEmail, fail),
+			failingHandler(user.SignInWithCode, fail), failingHandler(user.BeginPasskeySignIn, fail), failingHandler(user.SignInWithPasskey, fail),
+			failingHandler(user.ListFactors, fail), failingHandler(user.BeginFactor, fail), failingHandler(user.AddFactor, fail),
+			failingHandler(user.RemoveFactor, fail), failingHandler(user.ReplaceRecoveryCodes, fail),
 			failingHandler(user.Refresh, fail), failingHandler(user.ListSessions, fail), failingHandler(user.EndSessions, fail), failingHandler(user.ChangePassword, fail),
 			failingHandler(user.SetSuspended, fail), failingHandler(user.CheckLink, fail),
 			failingHandler(user.SetRoles, fail), failingHandler(user.Delete, fail), failingHandler(user.List, fail)),
