@@ -24,8 +24,8 @@ func newUserReencryptFactorsCommand(e program.CommandEnvironment) *cobra.Command
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	c := &cobra.Command{
 		Use: "reencrypt-factors", Short: "encrypt the secrets of all time-based codes with the first key of user.factor_keys",
-		Long: "reencrypt-factors completes a change of user.factor_keys. Run it when all nodes of the user module have the same first key. " +
-			"If it succeeds, you can remove the other keys.",
+		Long: "reencrypt-factors completes a change of user.factor_keys. Run it when all nodes of the user module " +
+			"have the same first key. If it succeeds, you can remove the other keys.",
 		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var reencrypted, unreadable int
@@ -42,7 +42,7 @@ func newUserReencryptFactorsCommand(e program.CommandEnvironment) *cobra.Command
 				return fmt.Errorf("secrets encrypted again: %d; secrets that no key decrypts: %d; put their key back into user.factor_keys",
 					reencrypted, unreadable)
 			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), "secrets encrypted again: %d; only the first key of user.factor_keys is needed now\n", reencrypted)
+			_, err := fmt.Fprintf(c.OutOrStdout(), "secrets encrypted again: %d; only the first key is needed now\n", reencrypted)
 			return err
 		},
 	}

@@ -70,7 +70,7 @@ func uncached[T any](body T, err error) (*uncachedOut[T], error) {
 type signInWithCodeIn struct {
 	Body struct {
 		SignInToken string `json:"sign_in_token" minLength:"1" maxLength:"2048" doc:"From the error second_factor_required."`
-		Code        string `json:"code" minLength:"1" maxLength:"64" example:"123456" doc:"Six digits, or a recovery code. It may have spaces."`
+		Code        string `json:"code" minLength:"1" maxLength:"64" example:"123456" doc:"Six digits, or a recovery code."`
 	}
 }
 
@@ -83,7 +83,7 @@ func (r factorRoutes) signInWithCode(ctx context.Context, in *signInWithCodeIn) 
 
 type beginPasskeySignInIn struct {
 	Body *struct {
-		SignInToken string `json:"sign_in_token,omitempty" maxLength:"2048" doc:"From the error second_factor_required; none for a passkey alone."`
+		SignInToken string `json:"sign_in_token,omitempty" maxLength:"2048" doc:"Leave it out to sign in with a passkey alone."`
 	}
 }
 
@@ -120,7 +120,7 @@ func (r factorRoutes) list(ctx context.Context, _ *struct{}) (*uncachedOut[user.
 type beginFactorIn struct {
 	Body struct {
 		Kind        string `json:"kind" enum:"totp,passkey"`
-		SignInToken string `json:"sign_in_token,omitempty" maxLength:"2048" doc:"In place of an access token, for a required setup."`
+		SignInToken string `json:"sign_in_token,omitempty" maxLength:"2048" doc:"For a required setup, without an access token."`
 	}
 }
 
@@ -148,7 +148,7 @@ type addFactorIn struct {
 		Name        string          `json:"name,omitempty" maxLength:"64" example:"My phone"`
 		Code        string          `json:"code,omitempty" maxLength:"64" doc:"For totp: the code that the authenticator app shows."`
 		Credential  json.RawMessage `json:"credential,omitempty" doc:"For a passkey: the result of PublicKeyCredential.toJSON."`
-		SignInToken string          `json:"sign_in_token,omitempty" maxLength:"2048" doc:"In place of an access token, for a required setup."`
+		SignInToken string          `json:"sign_in_token,omitempty" maxLength:"2048" doc:"For a required setup, without an access token."`
 	}
 }
 

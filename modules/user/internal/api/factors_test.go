@@ -47,7 +47,8 @@ func TestFactorRoutes(t *testing.T) {
 		}).Problem(t, http.StatusUnauthorized, "second_factor_required")
 		require.Equal(t, "totp", refusal["factors"])
 		signInToken := refusal["sign_in_token"]
-		post("/sessions/second-factor", "", object{"sign_in_token": signInToken, "code": code}).Problem(t, http.StatusUnauthorized, "wrong_code")
+		post("/sessions/second-factor", "", object{"sign_in_token": signInToken, "code": code}).
+			Problem(t, http.StatusUnauthorized, "wrong_code")
 		post("/sessions/second-factor", "", object{"sign_in_token": signInToken, "code": recoveryCodes[0]}).
 			OK(t, http.StatusCreated, sessionFields...)
 
@@ -58,7 +59,8 @@ func TestFactorRoutes(t *testing.T) {
 		require.NoError(t, err)
 		device.Options.UserHandle = []byte(creation.UserID)
 		credential := json.RawMessage(virtualwebauthn.CreateAttestationResponse(site, device, key, *creation))
-		post("/users/me/factors", token, object{"ticket": challenge["ticket"], "credential": credential}).OK(t, http.StatusCreated, "factor")
+		post("/users/me/factors", token, object{"ticket": challenge["ticket"], "credential": credential}).
+			OK(t, http.StatusCreated, "factor")
 
 		challenge = post("/sessions/passkey/challenge", "", nil).OK(t, http.StatusOK, "ticket", "options")
 		request, err := virtualwebauthn.ParseAssertionOptions(asJSON(challenge["options"]))

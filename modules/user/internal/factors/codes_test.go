@@ -74,7 +74,7 @@ func TestGuessesAreLimited(t *testing.T) {
 		require.NoError(t, a.signInWithCode("bob", a.code(bobsSecret, 0)))
 		require.NoError(t, a.signInWithCode("ada", reply.RecoveryCodes[0]))
 		require.NoError(t, a.signInWithPasskey(key, "example.com", a.signInToken("ada")))
-		_, err := a.core.AssignPassword(t.Context(), user.AssignPasswordRequest{Email: "ada@example.com", Password: "a fresh start for ada"})
+		_, err := a.core.AssignPassword(t.Context(), user.AssignPasswordRequest{Email: "ada@example.com", Password: "a fresh start, Ada"})
 		require.NoError(t, err)
 		a = a.restart(oldKey)
 		err = a.signInWithCode("ada", a.code(secret, 0))

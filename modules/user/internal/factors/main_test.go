@@ -101,7 +101,9 @@ type replica struct {
 
 func (e *testEnv) open(dir, keySetting string) *replica {
 	t, discard := e.t, slog.New(slog.DiscardHandler)
-	db, err := moduledb.New(moduledb.Params{Module: "user", Dir: dir, Migrations: store.Migrations, Log: discard, Server: e.server, Twice: true})
+	db, err := moduledb.New(moduledb.Params{
+		Module: "user", Dir: dir, Migrations: store.Migrations, Log: discard, Server: e.server, Twice: true,
+	})
 	require.NoError(t, err)
 	eventlog.New(db) // a migration reads its tables
 	r := &replica{testEnv: e, dir: dir, db: db}

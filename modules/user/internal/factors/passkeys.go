@@ -23,7 +23,7 @@ const signInPurpose = "passkey sign-in"
 var (
 	errWrongPasskey = status.New(status.Unauthenticated, "wrong_passkey", "the passkey was not accepted").
 			With(status.DetailHint, "it may have been removed from the account: use another passkey, or sign in another way")
-	errUntrustedSite = status.New(status.Conflict, "passkeys_not_available", "only members of this site's organisation can use passkeys here")
+	errUntrustedSite = status.New(status.Conflict, "passkeys_not_available", "on this site, only its members can use passkeys")
 )
 
 // passkeySignIn is the state between BeginPasskeySignIn and SignInWithPasskey. SignInToken is empty for a passkey alone.
@@ -179,7 +179,8 @@ func (s *Service) findPasskey(ctx context.Context, state passkeySignIn, credenti
 }
 
 // verifyPasskey checks the signature of a response, and returns the passkey with its new flags and counter.
-func (s *Service) verifyPasskey(ctx context.Context, state passkeySignIn, stored db.PasskeyRow, response *protocol.ParsedCredentialAssertionData,
+func (s *Service) verifyPasskey(ctx context.Context, state passkeySignIn, stored db.PasskeyRow,
+	response *protocol.ParsedCredentialAssertionData,
 ) (c *webauthn.Credential, err error) {
 	party, err := s.relyingParty(state.Site)
 	if err != nil {

@@ -37,7 +37,8 @@ func (r *replica) register(key *passkey, id, host string) error {
 	options, err := virtualwebauthn.ParseAttestationOptions(string(challenge.Options))
 	require.NoError(r.t, err)
 	key.device.Options.UserHandle = []byte(options.UserID)
-	response := virtualwebauthn.CreateAttestationResponse(key.relyingParty(options.RelyingPartyID, host), key.device, key.credential, *options)
+	party := key.relyingParty(options.RelyingPartyID, host)
+	response := virtualwebauthn.CreateAttestationResponse(party, key.device, key.credential, *options)
 	_, err = r.AddFactor(r.as(id), user.AddFactorRequest{Ticket: challenge.Ticket, Credential: json.RawMessage(response)})
 	return err
 }
@@ -56,7 +57,8 @@ func (r *replica) sign(key passkey, host, token string) user.SignInWithPasskeyRe
 	require.NoError(r.t, err)
 	options, err := virtualwebauthn.ParseAssertionOptions(string(challenge.Options))
 	require.NoError(r.t, err)
-	response := virtualwebauthn.CreateAssertionResponse(key.relyingParty(options.RelyingPartyID, host), key.device, key.credential, *options)
+	party := key.relyingParty(options.RelyingPartyID, host)
+	response := virtualwebauthn.CreateAssertionResponse(party, key.device, key.credential, *options)
 	return user.SignInWithPasskeyRequest{Ticket: challenge.Ticket, Credential: json.RawMessage(response)}
 }
 

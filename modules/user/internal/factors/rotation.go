@@ -18,7 +18,8 @@ func (s *Service) ReencryptFactors(ctx context.Context, r user.ReencryptFactorsR
 	}
 	err = s.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error {
 		reply = user.ReencryptFactorsReply{}
-		rows, err := q.SecretsOfOtherKeys(ctx, db.SecretsOfOtherKeysParams{KeyID: s.keys[0].id, FactorID: r.Cursor, Limit: reencryptPageSize})
+		page := db.SecretsOfOtherKeysParams{KeyID: s.keys[0].id, FactorID: r.Cursor, Limit: reencryptPageSize}
+		rows, err := q.SecretsOfOtherKeys(ctx, page)
 		if err != nil {
 			return err
 		}
@@ -32,7 +33,8 @@ func (s *Service) ReencryptFactors(ctx context.Context, r user.ReencryptFactorsR
 				continue
 			}
 			e := s.keys.encrypt(row.AccountID, row.FactorID, secret)
-			if err := q.ReplaceSecret(ctx, db.ReplaceSecretParams{KeyID: e.KeyID, Ciphertext: e.Ciphertext, FactorID: row.FactorID}); err != nil {
+			err = q.ReplaceSecret(ctx, db.ReplaceSecretParams{KeyID: e.KeyID, Ciphertext: e.Ciphertext, FactorID: row.FactorID})
+			if err != nil {
 				return err
 			}
 			reply.Reencrypted++

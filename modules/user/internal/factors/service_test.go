@@ -18,8 +18,8 @@ func TestSetup(t *testing.T) {
 	require.ErrorContains(t, err, "kind must be totp or passkey")
 	challenge, err := r.BeginFactor(r.as("ada"), user.BeginFactorRequest{Kind: "totp", Host: "evil.test"})
 	require.NoError(t, err)
-	require.Equal(t, "otpauth://totp/example.com:ada@example.com?algorithm=SHA1&digits=6&issuer=example.com&period=30&secret="+challenge.Secret,
-		challenge.URI)
+	const uri = "otpauth://totp/example.com:ada@example.com?algorithm=SHA1&digits=6&issuer=example.com&period=30&secret="
+	require.Equal(t, uri+challenge.Secret, challenge.URI)
 	require.Zero(t, r.countFactorRows())
 
 	add := func(id, code, name string) error {
@@ -68,7 +68,8 @@ func TestRequiredSetup(t *testing.T) {
 	requireReason(t, "wrong_code", r.signInWithCode("ada", "123456"))
 	challenge, err := r.BeginFactor(t.Context(), user.BeginFactorRequest{Kind: "totp", SignInToken: token})
 	require.NoError(t, err)
-	reply, err := r.AddFactor(t.Context(), user.AddFactorRequest{Ticket: challenge.Ticket, Code: r.code(challenge.Secret, 0), SignInToken: token})
+	code := r.code(challenge.Secret, 0)
+	reply, err := r.AddFactor(t.Context(), user.AddFactorRequest{Ticket: challenge.Ticket, Code: code, SignInToken: token})
 	require.NoError(t, err)
 	require.Equal(t, "ada", reply.Session.UserID)
 
@@ -121,8 +122,8 @@ func TestImportLeavesAnAccountWithAFactorAlone(t *testing.T) {
 	t.Parallel()
 	r := start(t, core.AccountPolicy{})
 	secret, _ := r.addApp("ada")
-	again := user.ImportedAccount{ID: "ada", Email: "ada@example.com", Name: "Eve", EmailVerified: true}
-	reply, err := r.core.MergeAccounts(t.Context(), user.MergeRequest{ImportRequest: user.ImportRequest{Accounts: []user.ImportedAccount{again}}})
+	again := []user.ImportedAccount{{ID: "ada", Email: "ada@example.com", Name: "Eve", EmailVerified: true}}
+	reply, err := r.core.MergeAccounts(t.Context(), user.MergeRequest{ImportRequest: user.ImportRequest{Accounts: again}})
 	require.NoError(t, err)
 	require.Equal(t, 1, reply.Existing)
 	require.Zero(t, reply.Completed)

@@ -131,7 +131,9 @@ func insertFactor(ctx context.Context, q *db.Queries, accountID string, f user.F
 	if err := checkLimit(ctx, q, accountID, f.Kind); err != nil {
 		return err
 	}
-	return q.AddFactor(ctx, db.AddFactorParams{ID: f.ID, AccountID: accountID, Kind: f.Kind, Name: f.Name, CreatedAt: f.CreatedAt.UnixMicro()})
+	return q.AddFactor(ctx, db.AddFactorParams{
+		ID: f.ID, AccountID: accountID, Kind: f.Kind, Name: f.Name, CreatedAt: f.CreatedAt.UnixMicro(),
+	})
 }
 
 // checkLimit fails unless the account can have another factor of this kind.

@@ -1,11 +1,8 @@
 package factors
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/base64"
-	"image/png"
 	"strings"
 	"time"
 	"unicode"
@@ -24,9 +21,6 @@ const (
 	codeLength  = 6
 	stepSeconds = 30
 )
-
-// qrSize is the width and height of a QR code, in pixels.
-const qrSize = 256
 
 var errWrongCode = status.New(status.Unauthenticated, "wrong_code", "the code is wrong, or has been used").
 	With(status.DetailHint, "enter the next code that the authenticator app shows, or an unused recovery code")
@@ -117,18 +111,12 @@ func (s *Service) beginTOTP(ctx context.Context, a core.Account, host string, st
 	if err != nil {
 		return user.FactorChallenge{}, err
 	}
-	image, err := key.Image(qrSize, qrSize)
+	qr, err := qrDataURL(key)
 	if err != nil {
 		return user.FactorChallenge{}, err
 	}
-	var qr bytes.Buffer
-	if err := png.Encode(&qr, image); err != nil {
-		return user.FactorChallenge{}, err
-	}
 	state.Secret = s.keys.encrypt(a.ID, state.FactorID, key.Secret())
-	return user.FactorChallenge{
-		Secret: key.Secret(), URI: key.URL(), QR: "data:image/png;base64," + base64.StdEncoding.EncodeToString(qr.Bytes()),
-	}, nil
+	return user.FactorChallenge{Secret: key.Secret(), URI: key.URL(), QR: qr}, nil
 }
 
 // issuer returns the name under which an authenticator app lists the codes. It is only a label, so an unknown host is no error.
@@ -137,7 +125,7 @@ func (s *Service) issuer(ctx context.Context, host string) string {
 	if err != nil {
 		site, _ = s.sites.Main()
 	}
-	return cmp.Or(site.PasskeyDomain, s.program)
+	return cmp.Or(site.PasskeyDomain, s.program, "holon") // a test's node has no program name
 }
 
 // confirmTOTP checks the first code of a setup, and returns the function that stores the secret. That code then counts as used.
