@@ -42,9 +42,9 @@ func TestFactorRoutes(t *testing.T) {
 		token = added["session"].(map[string]any)["access_token"].(string)
 
 		recoveryCodes := post("/users/me/recovery-codes", token, nil).OK(t, http.StatusOK, "recovery_codes")["recovery_codes"].([]any)
-		refusal := n.Do(t, modulestest.Request{
-			Method: http.MethodPost, Path: "/sessions", Body: object{"email": "ada@example.com", "password": modulestest.Password},
-		}).Problem(t, http.StatusUnauthorized, "second_factor_required")
+		firstStep := post("/sessions", "", object{"email": "ada@example.com", "password": modulestest.Password})
+		require.Equal(t, "no-store", firstStep.Header.Get("Cache-Control"))
+		refusal := firstStep.Problem(t, http.StatusUnauthorized, "second_factor_required")
 		require.Equal(t, "totp", refusal["factors"])
 		signInToken := refusal["sign_in_token"]
 		post("/sessions/second-factor", "", object{"sign_in_token": signInToken, "code": code}).

@@ -21,6 +21,8 @@ func (e *secondStepError) Error() string { return e.message }
 
 func (e *secondStepError) GetStatus() int { return http.StatusUnauthorized }
 
+func (e *secondStepError) GetHeaders() http.Header { return http.Header{"Cache-Control": {"no-store"}} }
+
 // revealSignInToken lets the client have the sign-in token of an error. It returns other errors unchanged.
 func revealSignInToken(err error) error {
 	e, ok := errors.AsType[*status.Error](err)
