@@ -34,7 +34,8 @@ func TestAccountPages(t *testing.T) {
 		b.visit(n.URL + "/users/sign-in" + toDestination)
 		b.clickSelector("#to-sign-up a")
 		b.awaitStep("", "name")
-		require.Equal(t, "rgb(0, 0, 128)", evalJS[string](b, "getComputedStyle(document.querySelector('#site')).color"), "the program's style")
+		colour := evalJS[string](b, "getComputedStyle(document.querySelector('#site')).color")
+		require.Equal(t, "rgb(0, 0, 128)", colour, "the program's style must win, although its selector is less specific")
 		b.press(kb.Enter)
 		b.awaitFieldError("name", "Enter your name.")
 		b.press("Jörg" + kb.Tab + "jörg" + kb.Tab + "correct horse" + kb.Enter)
@@ -172,7 +173,8 @@ func (b *tab) signUp(name, email string) {
 // awaitStep waits until the page announces the message, and the focus is on the element with the given name or text.
 func (b *tab) awaitStep(message, focused string) {
 	b.t.Helper()
-	b.awaitTrue(`(message, focused) => [...document.querySelectorAll('[role=status], [role=alert]')].some(e => e.innerText.includes(message)) &&
+	b.awaitTrue(`(message, focused) =>
+		[...document.querySelectorAll('[role=status], [role=alert]')].some(e => e.innerText.includes(message)) &&
 		(document.activeElement.name || document.activeElement.innerText) === focused`, message, focused)
 }
 

@@ -25,7 +25,7 @@ import (
 func TestWaysToSignIn(t *testing.T) {
 	t.Parallel()
 	program := nodetest.Build(t, "docs/examples/grants")
-	// start starts nodes behind a load balancer. Only the first gateways nodes get requests.
+	// start starts nodes behind a load balancer. gateways is the number of nodes, from the first, that get its requests.
 	start := func(t *testing.T, modulesPerNode []string, gateways int, args ...string) (site string) {
 		balancer := startBalancer(t)
 		args = append(args, "--config", writeSignInConfig(t, balancer.url, ""))
@@ -109,13 +109,18 @@ func useEveryWayToSignIn(t *testing.T, site string) {
 
 	// Without her factors, she is only an applicant at her own foundation.
 	olga.clickSelector("#security")
-	for _, left := range []int{1, 0} {
-		olga.clickSelector("#factors button")
-		olga.awaitTrue("left => document.querySelectorAll('#factors li').length === left && document.querySelector('[role=status]:focus')", left)
-	}
+	olga.clickSelector("#factors button")
+	olga.awaitText("[role=status]:focus", "The factor is removed.")
+	require.False(t, evalJS[bool](olga, `{
+		document.querySelector('#factors button').dispatchEvent(new MouseEvent('click', {detail: 2, bubbles: true, cancelable: true}))
+		Boolean(document.querySelector('[aria-busy]'))
+	}`), "a double click must not remove the next factor")
+	olga.clickSelector("#factors button")
+	olga.awaitAbsent("#factors li")
 	olga.clickSelector("#back")
 	olga.awaitText("#needs-factor:not([hidden])", "you need a second factor")
 	olga.awaitTrue("() => document.querySelector('#me').textContent === 'olga'")
+	olga.awaitText("#funds", "Arts")
 	olga.saveScreenshot("sign-in-needs-factor")
 	olga.requireNoScriptErrors()
 }

@@ -8,7 +8,7 @@ import { storeItem } from './storage.js'
 
 /**
  * @typedef {{id: string, name: string, email: string, email_verified?: boolean, pending_email?: string, has_no_password?: boolean}} Account
- * @typedef {{id: string, kind: string, name: string, created_at: string, used_at?: string}} Factor
+ * @typedef {{id: string, name: string, created_at: string, used_at?: string}} Factor
  * @typedef {{id: string, provider: string, email: string, created_at: string}} Identity
  * @typedef {{id: string, current: boolean, used_at: string, client?: string}} SessionInfo
  */
@@ -75,7 +75,7 @@ function showAccount() {
 /** @param {{items: Factor[], recovery_codes_left: number}} factors */
 function showFactors({ items, recovery_codes_left }) {
   const rows = items.map(f => newRow({
-    title: f.name || (f.kind === 'totp' ? 'Authenticator app' : 'Passkey'),
+    title: f.name,
     note: `Added ${formatTime(f.created_at)}${f.used_at ? `, last used ${formatTime(f.used_at)}` : ''}`,
     button: 'Remove', path: `/users/me/factors/${encodeURIComponent(f.id)}`, list: 'factors', done: 'The factor is removed.',
   }))

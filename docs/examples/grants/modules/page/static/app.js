@@ -212,7 +212,10 @@ on('review', 'submit', () => {
   const { score, comment } = fieldsOf('review')
   return api('POST', `${base}/applications/${openID()}/reviews`, { score: Number(score), comment })
 })
-on('decision', 'submit', () => api('POST', `${base}/applications/${openID()}/decision`, { granted_cents: toCents(fieldsOf('decision').euros) }))
+on('decision', 'submit', () => {
+  const granted_cents = toCents(fieldsOf('decision').euros)
+  return api('POST', `${base}/applications/${openID()}/decision`, { granted_cents })
+})
 
 on('file', 'change', async () => {
   const input = /** @type {HTMLInputElement} */ (byID('file'))
