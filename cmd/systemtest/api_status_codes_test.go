@@ -101,11 +101,14 @@ var sampleRequests = map[string]apiRequest{
 //   - Streams never end. TestRegistryWatchers and package watch test them.
 //   - TestOperationPermissions tests API keys with the wrong scope.
 //   - The tests of the user module cover too many wrong attempts, a closed sign-up and pending addresses.
-//   - They also cover second factors, whose routes need an authenticator.
+//   - The built-in pages ignore unknown parameters, so nothing makes them respond with 422.
+//   - The tests of the user module also cover second factors, whose routes need an authenticator.
 //   - TestDrain covers a node that is not ready.
 //   - A deleted account gets 404 only until the gateway learns of the deletion. The modules test that.
 //   - Only gateways of earlier releases respond to get-keys with 422, and to sign-out with 404.
 var codesTestedElsewhere = map[string][]int{
+	"get-sign-in-page": {422}, "get-sign-up-page": {422}, "get-forgot-password-page": {422}, "get-second-factor-page": {422},
+	"get-security-page": {422}, "get-reset-page": {422}, "get-verification-page": {422}, "get-page-style": {422},
 	"sign-in-with-code": {201, 401, 403, 429}, "begin-passkey-sign-in": {200, 401, 404, 409}, "sign-in-with-passkey": {201, 401, 403, 409},
 	"list-factors": {200, 403, 404}, "begin-factor": {200, 401, 403, 404, 409}, "add-factor": {201, 401, 403, 404, 409},
 	"remove-factor": {200, 403, 404, 409}, "replace-recovery-codes": {200, 403, 404, 409},
@@ -165,6 +168,7 @@ func TestEveryDocumentedCode(t *testing.T) {
 	})
 	c.checkBadRequests(people)
 	c.checkMailLinks(node.Dir)
+	c.expect(200, sampleRequests["get-sign-in-options"])
 	c.checkUnavailable(node, people)
 	c.checkTimeoutOrFullDisk(408, time.Minute)
 	c.checkTimeoutOrFullDisk(504, 20*time.Millisecond)
@@ -324,8 +328,8 @@ func (c *apiChecker) checkBadRequests(p testAccounts) {
 			return r
 		}
 		unknown := 422
-		if op.id == "get-health" || op.id == "get-keys" {
-			unknown = 200 // monitors and JWT libraries add cache breakers
+		if op.id == "get-health" || op.id == "get-keys" || strings.Contains(op.id, "-page") {
+			unknown = 200 // monitors and JWT libraries add cache breakers, and mail services add trackers to links
 		}
 		c.expect(unknown, with(func(r *apiRequest) { r.path += "?no=such" }))
 		if op.secured {
@@ -395,7 +399,7 @@ func (c *apiChecker) checkTimeoutOrFullDisk(code int, requestTimeout time.Durati
 			failingHandler(user.ListFactors, fail), failingHandler(user.BeginFactor, fail), failingHandler(user.AddFactor, fail),
 			failingHandler(user.RemoveFactor, fail), failingHandler(user.ReplaceRecoveryCodes, fail),
 			failingHandler(user.Refresh, fail), failingHandler(user.ListSessions, fail), failingHandler(user.EndSessions, fail), failingHandler(user.ChangePassword, fail),
-			failingHandler(user.SetSuspended, fail), failingHandler(user.CheckLink, fail),
+			failingHandler(user.SetSuspended, fail), failingHandler(user.CheckLink, fail), failingHandler(user.GetSignInOptions, fail),
 			failingHandler(user.SetRoles, fail), failingHandler(user.Delete, fail), failingHandler(user.List, fail)),
 		modulestest.Fake(orderfx.Module(), failingHandler(order.Place, fail), failingHandler(order.Get, fail), failingHandler(order.List, fail),
 			failingHandler(order.Confirm, fail), failingHandler(order.Cancel, fail)),
