@@ -20,6 +20,6 @@ type HostInfo struct {
 	IsRegistered bool `json:"is_registered,omitempty"`
 	// IsInDomain is true if the host name is at or below the setting org.domain.
 	IsInDomain bool `json:"is_in_domain,omitempty"`
-	// IsMember is true if the user is a member of that organisation.
-	IsMember bool `json:"is_member,omitempty"`
+	// IsOnlyOrg is true if the user is a member of that organisation, and of no other.
+	IsOnlyOrg bool `json:"is_only_org,omitempty"`
 }

@@ -35,6 +35,10 @@ const (
 	DetailTokenFault = "token_fault"
 	// DetailScope is the key in Error.Details for the scopes that a token needs, separated by spaces.
 	DetailScope = "scope"
+	// DetailSignInToken and DetailFactors are the keys for what a client needs to go on with a sign-in: a token, and the kinds of the
+	// account's second factors, separated by spaces. Both are sent to HTTP clients.
+	DetailSignInToken = "sign_in_token"
+	DetailFactors     = "factors"
 )
 
 // errTypedNil describes a non-nil error that holds a nil *Error. The function that returned it probably meant to return no error.

@@ -8,7 +8,8 @@ import (
 )
 
 // Problem is an error as HTTP clients get it: an RFC 9457 document with the fields Type, Title, Status, Detail, Code, Hint, TraceID and
-// Errors. Its field Details has the details of the status.Error, which are not sent. GetHeaders returns the headers of the response.
+// Errors, and for the second step of a sign-in SignInToken and Factors. Its field Details has the details of the status.Error, which are
+// not sent. GetHeaders returns the headers of the response.
 type Problem = httpapi.Problem
 
 // FieldError describes one invalid field or parameter of a request, by its Location and a Message. Its method Field returns the field's

@@ -50,7 +50,8 @@ func (s *Service) FindHost(ctx context.Context, r org.HostQuery) (org.HostInfo, 
 		return org.HostInfo{}, err
 	}
 	isInDomain := s.config.Domain != "" && strings.HasSuffix("."+r.Host, "."+s.config.Domain)
-	return org.HostInfo{IsRegistered: true, IsInDomain: isInDomain, IsMember: access.IsMember}, nil
+	memberships, err := s.countOrgsOf(ctx, r.User)
+	return org.HostInfo{IsRegistered: true, IsInDomain: isInDomain, IsOnlyOrg: access.IsMember && memberships == 1}, err
 }
 
 // ChangeHosts implements org.Operators.

@@ -65,9 +65,13 @@ func (s *Service) insertOrg(ctx context.Context, name, owner string, roles roleS
 	return id, s.insertMember(ctx, owner, roles)
 }
 
-func (s *Service) requireRoomForOrg(ctx context.Context, person string) error {
-	n, err := s.count(org.Current.All(ctx),
+func (s *Service) countOrgsOf(ctx context.Context, person string) (int, error) {
+	return s.count(org.Current.All(ctx),
 		`SELECT count(*) FROM members m JOIN orgs o ON o.org = m.org WHERE m.person = $1 AND NOT o.is_deleted`, person)
+}
+
+func (s *Service) requireRoomForOrg(ctx context.Context, person string) error {
+	n, err := s.countOrgsOf(ctx, person)
 	if err == nil && n >= s.config.MaxOrgsPerUser {
 		return status.New(status.Conflict, "too_many_orgs", "you belong to %d organisations, which is the limit", n).
 			With(status.DetailHint, "leave or delete one first")

@@ -45,7 +45,7 @@ const refreshCookieTTL = 365 * 24 * time.Hour
 // sets that cookie too.
 func tokenResponse(ctx context.Context, s user.Session, err error) (*loginOut, error) {
 	if err != nil {
-		return nil, revealSignInToken(err)
+		return nil, err
 	}
 	s.TokenType = httpapi.SchemeOf(ctx)
 	web.SetTokens(ctx, web.Tokens{

@@ -81,7 +81,7 @@ func TestCurrentUser(t *testing.T) {
 		_, err = modulestest.Client[user.Importer](n, "user", contract.Node).
 			ImportAccounts(t.Context(), user.ImportRequest{Accounts: []user.ImportedAccount{{ID: "me", Email: "me@example.com"}}})
 		require.NoError(t, err)
-		require.Equal(t, "me", get(t, n, "/users/me", admin).OK(t, http.StatusOK, profileFields...)["id"])
+		require.Equal(t, "me", get(t, n, "/users/me", admin).OK(t, http.StatusOK, append(profileFields, "has_no_password")...)["id"])
 		require.Equal(t, ada, get(t, n, "/users/me", token).OK(t, http.StatusOK, profileFields...)["id"])
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"holon/modules/org"
 	"holon/modules/user"
 	"holon/transport/contract"
+	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 )
 
@@ -349,6 +350,16 @@ func profileOrError(a Account, err error) (user.User, error) {
 // accountTablesRunner runs a function on the account tables. Pass Store.View to run it outside of a transaction, or Store.Join to run
 // it in the transaction of the context.
 type accountTablesRunner func(context.Context, func(context.Context, AccountTables) error) error
+
+// readAnywhere returns a runner that reads in the transaction of the context if there is one, and otherwise outside of any.
+func readAnywhere(store Store[AccountTables]) accountTablesRunner {
+	return func(ctx context.Context, fn func(context.Context, AccountTables) error) error {
+		if callctx.InTransaction(ctx) {
+			return store.Join(ctx, fn)
+		}
+		return store.View(ctx, fn)
+	}
+}
 
 // readAccount reads one account. With Store.View it reads outside of a transaction, and with Store.Join in the transaction of ctx.
 func readAccount(ctx context.Context, run accountTablesRunner, find accountLookup, key string) (a Account, err error) {

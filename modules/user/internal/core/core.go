@@ -121,7 +121,7 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 	devices := &Devices{store: stores.Accounts, now: now}
 	auth := &passwordAuthenticator{store: stores.Accounts, hasher: hasher, attempts: attempts, devices: devices}
 	revocations := &Revocations{store: stores.Revocations, now: now}
-	tickets := &Tickets{store: stores.Accounts, devices: devices, now: now}
+	tickets := &Tickets{store: stores.Accounts, now: now}
 	sessions := &Sessions{
 		store: stores.Accounts, auth: auth, revocations: revocations, now: now, log: cmp.Or(s.Log, slog.New(slog.DiscardHandler)),
 		ttl: cmp.Or(s.SessionTTL, DefaultSessionTTL), idleTTL: cmp.Or(s.SessionIdle, DefaultSessionIdle),

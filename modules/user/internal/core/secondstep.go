@@ -54,7 +54,7 @@ func (s *Sessions) withSignInToken(ctx context.Context, err error, first unsigne
 	if sealErr != nil {
 		return sealErr
 	}
-	return status.From(err).With("sign_in_token", token).With("factors", strings.Join(first.account.Factors, " "))
+	return status.From(err).With(status.DetailSignInToken, token).With(status.DetailFactors, strings.Join(first.account.Factors, " "))
 }
 
 // openSignInToken returns the content of a sign-in token. Call checkSignInToken before you rely on it.

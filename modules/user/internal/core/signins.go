@@ -8,7 +8,6 @@ import (
 
 	"holon/modules/user"
 	"holon/transport/contract"
-	"holon/transport/runtime/calls/callctx"
 	"holon/transport/status"
 )
 
@@ -35,7 +34,7 @@ func (s *SignIns) Pending(ctx context.Context, token string) (account Account, e
 	if err != nil {
 		return Account{}, err
 	}
-	err = s.read(ctx, func(ctx context.Context, db AccountTables) (err error) {
+	err = readAnywhere(s.store)(ctx, func(ctx context.Context, db AccountTables) (err error) {
 		account, err = checkSignInToken(ctx, db, token, pending)
 		return err
 	})
@@ -75,7 +74,7 @@ func (s *SignIns) recentCaller(ctx context.Context) (Account, error) {
 	if account.Suspended {
 		return Account{}, errSuspended
 	}
-	err = s.read(ctx, func(ctx context.Context, db AccountTables) error {
+	err = readAnywhere(s.store)(ctx, func(ctx context.Context, db AccountTables) error {
 		seq, err := lastRevocationOfAccount(ctx, db.Revocations, account.ID)
 		if err == nil && time.UnixMicro(seq).Unix() > contract.PrincipalOf(ctx).SignedInAt.Unix() {
 			return errNotRecent
@@ -87,19 +86,12 @@ func (s *SignIns) recentCaller(ctx context.Context) (Account, error) {
 
 // ByID reads an account, in the transaction of ctx if there is one. It returns ErrNotFound for an unknown ID.
 func (s *SignIns) ByID(ctx context.Context, id string) (Account, error) {
-	return readAccount(ctx, s.read, AccountReader.ByID, id)
+	return readAccount(ctx, readAnywhere(s.store), AccountReader.ByID, id)
 }
 
 // ByEmail is like ByID, for any spelling of an address.
 func (s *SignIns) ByEmail(ctx context.Context, email string) (Account, error) {
-	return readAccount(ctx, s.read, AccountReader.ByEmail, email)
-}
-
-func (s *SignIns) read(ctx context.Context, fn func(context.Context, AccountTables) error) error {
-	if callctx.InTransaction(ctx) {
-		return s.store.Join(ctx, fn)
-	}
-	return s.store.View(ctx, fn)
+	return readAccount(ctx, readAnywhere(s.store), AccountReader.ByEmail, email)
 }
 
 // FactorChange adds or removes a second factor. Token is as for Owner.

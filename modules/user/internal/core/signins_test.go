@@ -150,6 +150,23 @@ func TestTicketServesOnePurpose(t *testing.T) {
 	}
 }
 
+func TestRotationReplacesTheKeyOfTickets(t *testing.T) {
+	t.Parallel()
+	u := signUp(t, openStore(t))
+	u.clock.pass(2 * time.Hour)
+	forged, err := u.Tickets.Seal(t.Context(), "passkey", "challenge", time.Minute)
+	require.NoError(t, err)
+	u.clock.pass(-2 * time.Hour)
+	begun, err := u.Tickets.Seal(t.Context(), "passkey", "challenge", time.Minute)
+	require.NoError(t, err)
+
+	_, err = u.RotateKeys(t.Context(), user.RotateKeysRequest{})
+	require.NoError(t, err)
+	require.NoError(t, u.Tickets.Open(t.Context(), "passkey", begun, new(string)))
+	u.clock.pass(2 * time.Hour)
+	require.ErrorIs(t, u.Tickets.Open(t.Context(), "passkey", forged, new(string)), core.ErrInvalidTicket)
+}
+
 func TestProgramRequiresAFactor(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))

@@ -32,10 +32,11 @@ type TicketRows interface {
 
 // Tickets issues and checks tickets. A ticket is the state between two steps of a sign-in, which the client holds in encrypted form. All
 // replicas have the key, so any of them can take the next step. A stranger who begins sign-ins thus causes no write.
+//
+// The keys of tickets are derived from those that sign access tokens, so that a rotation replaces both.
 type Tickets struct {
-	store   Store[AccountTables]
-	devices *Devices // its key is the secret from which the keys of tickets are derived
-	now     func() time.Time
+	store Store[AccountTables]
+	now   func() time.Time
 }
 
 // ticketContent is what a ticket encrypts.
@@ -44,9 +45,9 @@ type ticketContent struct {
 	Value     json.RawMessage `json:"v"`
 }
 
-// Seal returns a ticket with the JSON of value, which only Open with the same purpose accepts. Call it outside of a transaction.
+// Seal returns a ticket with the JSON of value, which only Open with the same purpose accepts.
 func (t *Tickets) Seal(ctx context.Context, purpose string, value any, ttl time.Duration) (string, error) {
-	aead, err := t.cipher(ctx, purpose)
+	ciphers, err := t.ciphers(ctx, purpose)
 	if err != nil {
 		return "", err
 	}
@@ -55,28 +56,30 @@ func (t *Tickets) Seal(ctx context.Context, purpose string, value any, ttl time.
 		return "", fmt.Errorf("encode a ticket for %s: %w", purpose, err)
 	}
 	content, err := json.Marshal(ticketContent{ExpiresAt: t.now().Add(min(ttl, maxTicketTTL)).Unix(), Value: encoded})
-	return base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nil, content, nil)), err
+	return base64.RawURLEncoding.EncodeToString(ciphers[0].Seal(nil, nil, content, nil)), err
 }
 
 // Open decodes a ticket into value, or returns ErrInvalidTicket. It does not check whether the ticket has been used.
 func (t *Tickets) Open(ctx context.Context, purpose, ticket string, value any) error {
-	aead, err := t.cipher(ctx, purpose)
-	if err != nil {
-		return err
-	}
 	sealed, err := base64.RawURLEncoding.DecodeString(ticket)
 	if err != nil {
 		return ErrInvalidTicket
 	}
-	plain, err := aead.Open(nil, nil, sealed, nil)
+	ciphers, err := t.ciphers(ctx, purpose)
 	if err != nil {
-		return ErrInvalidTicket
+		return err
 	}
-	var content ticketContent
-	if err := json.Unmarshal(plain, &content); err != nil || t.now().Unix() >= content.ExpiresAt {
-		return ErrInvalidTicket
+	for _, aead := range ciphers {
+		plain, err := aead.Open(nil, nil, sealed, nil)
+		if err != nil {
+			continue
+		}
+		var content ticketContent
+		if err := json.Unmarshal(plain, &content); err == nil && t.now().Unix() < content.ExpiresAt {
+			return json.Unmarshal(content.Value, value)
+		}
 	}
-	return json.Unmarshal(content.Value, value)
+	return ErrInvalidTicket
 }
 
 // Use records the use of an opened ticket in the transaction of ctx. A second use fails with ErrInvalidTicket.
@@ -100,12 +103,37 @@ func ticketDigest(ticket string) []byte {
 	return hashSecret(sealed)
 }
 
-// cipher returns AES-GCM with the key for a purpose.
-func (t *Tickets) cipher(ctx context.Context, purpose string) (cipher.AEAD, error) {
-	secret, err := t.devices.key(ctx)
+// ciphers returns the ciphers for a purpose: that of the current signing key, and then those of the keys that may have a valid ticket.
+func (t *Tickets) ciphers(ctx context.Context, purpose string) ([]cipher.AEAD, error) {
+	var keys []SigningKey
+	err := readAnywhere(t.store)(ctx, func(ctx context.Context, db AccountTables) (err error) {
+		keys, err = db.SigningKeys.List(ctx)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
+	current := findSigningKeyByState(keys, KeyCurrent)
+	if current == nil {
+		return nil, errNotStarted
+	}
+	inUse := []SigningKey{*current}
+	for _, key := range keys {
+		if key.State == KeyPrevious && t.now().Sub(key.RetiredAt) < maxTicketTTL {
+			inUse = append(inUse, key)
+		}
+	}
+	ciphers := make([]cipher.AEAD, len(inUse))
+	for i, key := range inUse {
+		if ciphers[i], err = newTicketCipher(key.Private.Seed(), purpose); err != nil {
+			return nil, err
+		}
+	}
+	return ciphers, nil
+}
+
+// newTicketCipher returns AES-GCM with a key of its own for the purpose.
+func newTicketCipher(secret []byte, purpose string) (cipher.AEAD, error) {
 	key, err := hkdf.Key(sha256.New, secret, nil, "ticket for "+purpose, 32)
 	if err != nil {
 		return nil, err

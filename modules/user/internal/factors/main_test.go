@@ -45,8 +45,6 @@ type testEnv struct {
 	server  *moduledb.Server // nil for SQLite
 	policy  core.AccountPolicy
 	elapsed atomic.Int64
-	// hasLeft is true once ada is no longer a member of the organisation at foreignHost.
-	hasLeft atomic.Bool
 }
 
 // onBothEngines runs a test with two replicas on PostgreSQL, and with one node in the place of both on SQLite.
@@ -85,8 +83,7 @@ const foreignHost = "shop.customer.test"
 
 func (e *testEnv) FindHost(_ context.Context, q org.HostQuery) (org.HostInfo, error) {
 	isInDomain := q.Host == "north.example.com" || q.Host == "south.example.com"
-	isMember := q.User == "ada" && !e.hasLeft.Load()
-	return org.HostInfo{IsRegistered: isInDomain || q.Host == foreignHost, IsInDomain: isInDomain, IsMember: isMember}, nil
+	return org.HostInfo{IsRegistered: isInDomain || q.Host == foreignHost, IsInDomain: isInDomain}, nil
 }
 
 type replica struct {

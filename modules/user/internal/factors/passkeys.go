@@ -20,11 +20,8 @@ import (
 // signInPurpose is the purpose of a ticket that holds a passkeySignIn.
 const signInPurpose = "passkey sign-in"
 
-var (
-	errWrongPasskey = status.New(status.Unauthenticated, "wrong_passkey", "the passkey was not accepted").
-			With(status.DetailHint, "it may have been removed from the account: use another passkey, or sign in another way")
-	errUntrustedSite = status.New(status.Conflict, "passkeys_not_available", "on this site, only its members can use passkeys")
-)
+var errWrongPasskey = status.New(status.Unauthenticated, "wrong_passkey", "the passkey was not accepted").
+	With(status.DetailHint, "it may have been removed from the account: use another passkey, or sign in another way")
 
 // passkeySignIn is the state between BeginPasskeySignIn and SignInWithPasskey. SignInToken is empty for a passkey alone.
 type passkeySignIn struct {
@@ -36,9 +33,6 @@ type passkeySignIn struct {
 func (s *Service) beginPasskey(ctx context.Context, a core.Account, host string, state *setup) (user.FactorChallenge, error) {
 	site, party, err := s.findRelyingParty(ctx, host)
 	if err != nil {
-		return user.FactorChallenge{}, err
-	}
-	if err := s.requireTrust(ctx, site, a.ID); err != nil {
 		return user.FactorChallenge{}, err
 	}
 	u, err := s.readPasskeyUser(ctx, site, a)
@@ -142,9 +136,6 @@ func (s *Service) SignInWithPasskey(ctx context.Context, r user.SignInWithPasske
 	if err != nil {
 		return user.Session{}, err
 	}
-	if err := s.requireTrust(ctx, state.Site, stored.AccountID); err != nil {
-		return user.Session{}, err
-	}
 	in := core.SignIn{AccountID: stored.AccountID, Token: state.SignInToken, Client: r.Client, Replaces: r.ReplacesRefreshToken}
 	return s.openSession(ctx, in, func(ctx context.Context, q *db.Queries) error {
 		if err := s.tickets.Use(ctx, r.Ticket); err != nil {
@@ -215,15 +206,6 @@ func (s *Service) findRelyingParty(ctx context.Context, host string) (sites.Site
 	}
 	party, err := s.relyingParty(site)
 	return site, party, err
-}
-
-// requireTrust keeps whoever controls an organisation's own domain away from the accounts of other users.
-func (s *Service) requireTrust(ctx context.Context, site sites.Site, accountID string) error {
-	isTrusted, err := s.sites.Trusts(ctx, site, accountID)
-	if err == nil && !isTrusted {
-		return errUntrustedSite
-	}
-	return err
 }
 
 func (s *Service) readPasskeyUser(ctx context.Context, site sites.Site, a core.Account) (passkeyUser, error) {

@@ -28,15 +28,15 @@ type MailComposer struct {
 }
 
 // findPage returns the URL of the page that a mail's link opens. A mail without a link only names that URL's host.
-func (t MailComposer) findPage(ctx context.Context, m user.Mail, host string) (string, error) {
+func (t MailComposer) findPage(ctx context.Context, kind user.MailKind, host string, account user.User) (string, error) {
 	page := t.ResetPage
-	if m.Kind == user.MailVerification {
+	if kind == user.MailVerification {
 		page = t.VerifyPage
 	}
 	if !strings.HasPrefix(page, "/") {
 		return page, nil
 	}
-	origin, err := t.Sites.LinkOrigin(ctx, host, m.UserID)
+	origin, err := t.Sites.LinkOrigin(ctx, host, account)
 	if err != nil {
 		return "", fmt.Errorf("cannot check the link's host with the org module: %w", err)
 	}

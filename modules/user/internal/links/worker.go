@@ -127,9 +127,10 @@ func (w *Worker) removeExpired(ctx context.Context) error {
 // sendAttempt is one attempt to send a queued mail that this worker has reserved. The mail's subject and text are composed only when
 // it is sent.
 type sendAttempt struct {
-	row   db.MailQueue
-	mail  user.Mail
-	token string
+	row     db.MailQueue
+	account user.User
+	mail    user.Mail
+	token   string
 	// refusal is the reason why the mail must not be sent, or nil.
 	refusal error
 }
@@ -199,7 +200,7 @@ func (w *Worker) beginSendAttempt(ctx context.Context, q *db.Queries, row db.Mai
 	if err != nil {
 		return nil, err
 	}
-	next := &sendAttempt{row: row, mail: user.Mail{Kind: user.MailKind(row.Kind), To: row.Address, UserID: a.ID, Name: a.Name}}
+	next := &sendAttempt{row: row, account: a.Profile(), mail: user.Mail{Kind: user.MailKind(row.Kind), To: row.Address, UserID: a.ID, Name: a.Name}}
 	next.mail.QueuedAt = time.UnixMicro(row.QueuedAt).UTC()
 	switch next.mail.Kind {
 	case user.MailReset:
@@ -236,7 +237,7 @@ func (w *Worker) send(ctx context.Context, a *sendAttempt) (err error) {
 	}()
 	ctx, cancel := context.WithTimeout(ctx, w.queue.settings.SendTimeout)
 	defer cancel()
-	page, err := w.texts.findPage(ctx, a.mail, a.row.Host)
+	page, err := w.texts.findPage(ctx, a.mail.Kind, a.row.Host, a.account)
 	if err != nil {
 		return err
 	}

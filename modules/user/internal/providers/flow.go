@@ -174,10 +174,14 @@ func (s *Service) identify(ctx context.Context, f flow, response idp.Response) (
 // requireTrust fails if the flow's site may not act for an account. accountID is empty for a new account. Whoever controls a site can
 // begin a flow there and send a victim to the provider, who may return at once, without a prompt.
 func (s *Service) requireTrust(ctx context.Context, f flow, accountID string) error {
-	isTrusted, err := s.sites.Trusts(ctx, f.Site, accountID)
+	account, err := s.signIns.ByID(ctx, accountID)
+	if err != nil && !errors.Is(err, core.ErrNotFound) {
+		return err
+	}
+	isTrusted, err := s.sites.Trusts(ctx, f.Site, account.Profile())
 	if err != nil || isTrusted {
 		return err
 	}
-	return status.New(status.PermissionDenied, "site_not_trusted", "only members of this site's organisation can use a provider here").
+	return status.New(status.PermissionDenied, "site_not_trusted", "a provider works here only for accounts that belong to this site's organisation alone").
 		With(status.DetailHint, "sign in at "+s.mainOrigin())
 }

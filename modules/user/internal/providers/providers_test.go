@@ -230,6 +230,8 @@ func testForeignDomains(t *testing.T, b browser) {
 	b.with(south.Token).finishLink(foreign.with(south.Token).prove("south", true)).Problem(t, http.StatusForbidden, "site_not_trusted")
 	foreign.signIn("newcomer@example.com").Problem(t, http.StatusForbidden, "site_not_trusted")
 	b.at("https://south.shop.example.com").session("newcomer@example.com")
+	b.node.Join(t, south.Org, "north@example.com")
+	foreign.signIn("north@example.com").Problem(t, http.StatusForbidden, "site_not_trusted")
 }
 
 func testImportAndDeletion(t *testing.T, b browser) {

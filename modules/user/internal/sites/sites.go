@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"holon/modules/org"
+	"holon/modules/user"
 	"holon/transport/status"
 )
 
@@ -106,23 +107,24 @@ func (s *Sites) Find(ctx context.Context, host string) (Site, error) {
 }
 
 // Trusts reports whether a site may get a secret of an account, such as a reset link. A customer may control the DNS of their
-// organisation's host name in a foreign domain, so only the members' secrets go there. accountID may be empty.
-func (s *Sites) Trusts(ctx context.Context, site Site, accountID string) (bool, error) {
+// organisation's host name in a foreign domain, and request that secret without the account's owner. So it goes there
+// only if the account has no rights outside of that organisation. account is zero for one that does not exist yet.
+func (s *Sites) Trusts(ctx context.Context, site Site, account user.User) (bool, error) {
 	o := originOf(site.Origin)
 	if _, ok := s.findOwn(o.name, o.port); ok {
 		return true, nil
 	}
-	info, err := s.findHost(ctx, o.name, accountID)
+	info, err := s.findHost(ctx, o.name, account.ID)
 	if err != nil {
 		return false, err
 	}
 	isInOwnDomain := info.IsInDomain || slices.ContainsFunc(s.configured, func(own origin) bool { return isAtOrBelow(o.name, own.name) })
-	return info.IsRegistered && (isInOwnDomain || info.IsMember), nil
+	return info.IsRegistered && (isInOwnDomain || info.IsOnlyOrg && len(account.Roles) == 0), nil
 }
 
 // LinkOrigin returns the origin for a link that is mailed to an account after a request to a host. It returns "" if the link must use
 // the configured address.
-func (s *Sites) LinkOrigin(ctx context.Context, host, accountID string) (string, error) {
+func (s *Sites) LinkOrigin(ctx context.Context, host string, account user.User) (string, error) {
 	name, port, ok := splitHost(host)
 	if !ok || !s.isConfigured(name, port) && s.standsForMailURL(name) {
 		return "", nil
@@ -134,7 +136,7 @@ func (s *Sites) LinkOrigin(ctx context.Context, host, accountID string) (string,
 	if err != nil {
 		return "", err
 	}
-	isTrusted, err := s.Trusts(ctx, site, accountID)
+	isTrusted, err := s.Trusts(ctx, site, account)
 	if !isTrusted {
 		return "", err
 	}

@@ -8,16 +8,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/org"
+	"holon/modules/user"
 	"holon/modules/user/internal/sites"
 	"holon/transport/status"
 )
 
-// registered stands in for the org module. The account "member" belongs to each organisation.
+// registered stands in for the org module. The account "member" counts as a member of only the host's organisation.
 type registered map[string]org.HostInfo
 
 func (r registered) FindHost(_ context.Context, q org.HostQuery) (org.HostInfo, error) {
 	info, ok := r[q.Host]
-	info.IsRegistered, info.IsMember = ok, ok && q.User == "member"
+	info.IsRegistered, info.IsOnlyOrg = ok, ok && q.User == "member"
 	return info, nil
 }
 
@@ -111,10 +112,13 @@ func TestTrusts(t *testing.T) {
 		"":                            {false, false},
 	} {
 		for account, want := range map[string]bool{"": want.outsider, "outsider": want.outsider, "member": want.member} {
-			isTrusted, err := s.Trusts(t.Context(), sites.Site{Origin: origin}, account)
+			isTrusted, err := s.Trusts(t.Context(), sites.Site{Origin: origin}, user.User{ID: account})
 			require.NoError(t, err)
 			require.Equal(t, want, isTrusted, "%s for %q", origin, account)
 		}
+		isTrusted, err := s.Trusts(t.Context(), sites.Site{Origin: origin}, user.User{ID: "member", Roles: []string{"admin"}})
+		require.NoError(t, err)
+		require.Equal(t, want.outsider, isTrusted, "%s for a member with a role in the program", origin)
 	}
 }
 
@@ -127,7 +131,7 @@ func TestLinkOriginInDevelopment(t *testing.T) {
 		{mailURL: "http://localhost:5173", host: "south.localhost:9000", want: "http://south.localhost:9000"},
 	} {
 		s := sites.New(sites.Settings{MailURL: row.mailURL, LocalURL: localURL}, nil)
-		origin, err := s.LinkOrigin(t.Context(), row.host, "ada")
+		origin, err := s.LinkOrigin(t.Context(), row.host, user.User{ID: "ada"})
 		require.NoError(t, err)
 		require.Equal(t, row.want, origin, "%+v", row)
 	}
@@ -146,7 +150,7 @@ func TestOutageOfOrgModule(t *testing.T) {
 	require.NoError(t, err)
 	_, err = s.Find(t.Context(), "south.example.com")
 	require.Equal(t, status.Unavailable, status.CodeOf(err))
-	isTrusted, err := s.Trusts(t.Context(), sites.Site{Origin: "https://south.example.com"}, "member")
+	isTrusted, err := s.Trusts(t.Context(), sites.Site{Origin: "https://south.example.com"}, user.User{ID: "member"})
 	require.Equal(t, status.Unavailable, status.CodeOf(err))
 	require.False(t, isTrusted)
 }

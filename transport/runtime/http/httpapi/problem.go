@@ -30,6 +30,10 @@ type Problem struct {
 	TraceID string       `json:"trace_id,omitempty" doc:"Identifies the request in the server's logs."`
 	Errors  []FieldError `json:"errors,omitempty" doc:"The invalid fields, if the request failed validation."`
 
+	// SignInToken and Factors are set if a sign-in needs a second step.
+	SignInToken string `json:"sign_in_token,omitempty" doc:"If a sign-in needs a second factor: the token for that step."`
+	Factors     string `json:"factors,omitempty" doc:"With sign_in_token: the kinds of the account's factors, separated by spaces."`
+
 	// Details holds the details of the status.Error, or the JSON members of an error that has a GetStatus method. They are not sent,
 	// but a custom error format (see ErrorsAs) can use them.
 	Details map[string]string `json:"-"`
@@ -121,6 +125,10 @@ func errorHeader(err huma.HeadersError) http.Header {
 func problemFromStatus(ctx context.Context, e *status.Error) *Problem {
 	p := newProblem(ctx, e.Code.HTTP(), e.Message)
 	p.Code, p.Hint, p.Errors, p.Details, p.cause = e.Name(), e.Details[status.DetailHint], fieldErrors(e), maps.Clone(e.Details), e
+	p.SignInToken, p.Factors = e.Details[status.DetailSignInToken], e.Details[status.DetailFactors]
+	if p.SignInToken != "" {
+		p.GetHeaders().Set("Cache-Control", "no-store")
+	}
 	if after := e.Details[status.DetailRetryAfter]; after != "" {
 		p.GetHeaders().Set("Retry-After", after)
 	}
