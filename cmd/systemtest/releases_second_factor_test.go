@@ -43,7 +43,9 @@ func TestSecondFactorDuringARoll(t *testing.T) {
 	old.register("bob@example.com")
 	old.register("ada@example.com")
 	ofAda := signInBody("ada", "correct horse")
-	refresh := func(session apiResponse) string { return fmt.Sprintf(`{"refresh_token":%q}`, session.field(t, "refresh_token")) }
+	refresh := func(session apiResponse) string {
+		return fmt.Sprintf(`{"refresh_token":%q}`, session.field(t, "refresh_token"))
+	}
 	session := old.expect(201, "POST", "/sessions", ofAda)
 
 	withKey := nodetest.Program{Path: binary, Env: []string{"HOLON_USER_FACTOR_KEYS=" + strings.Repeat("0123456789abcdef", 4)}}

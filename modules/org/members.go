@@ -7,7 +7,8 @@ import (
 )
 
 // Members has the methods for the members of the context's organisation. Only an owner may change an owner, or give that role. A change
-// that would leave the organisation without an owner fails with Conflict "last_owner".
+// that would leave the organisation without an owner fails with Conflict "last_owner". A change of who owns it needs a
+// recent sign-in, or fails with contract.ErrSignInNotRecent.
 type Members interface {
 	// ListMembers returns the members to a member, sorted by their IDs.
 	//holon:idempotent

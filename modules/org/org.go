@@ -22,7 +22,8 @@ type Service interface {
 	// whether one is required.
 	//holon:idempotent
 	Update(ctx context.Context, r UpdateRequest) (Org, error)
-	// Delete ends all access, and begins to erase the organisation in every module, for an owner. A refusal changes nothing.
+	// Delete ends all access, and begins to erase the organisation in every module, for an owner who has just signed in.
+	// A refusal changes nothing.
 	Delete(ctx context.Context, r struct{}) (Erasure, error)
 	// GetErasure returns the state of an erasure to the person who has deleted the organisation, and NotFound to all others.
 	//holon:idempotent

@@ -32,6 +32,27 @@ func identifyWithFactor(r *http.Request) (contract.Principal, error) {
 	return contract.Principal{Subject: id, HasSecondFactor: true}, nil
 }
 
+func TestStolenTokenCannotTakeAnOrganisation(t *testing.T) {
+	t.Parallel()
+	c := startBehind(t, gatewayfx.With(gatewayfx.Options{Identify: identifyWithFactor}), modulestest.InProcess)
+	ada := c.NewOrg(t, "ada@example.com")
+	thief := c.Join(t, ada.Org, "thief@example.com")
+	partner := c.Join(t, ada.Org, "bo@example.com", org.Owner)
+	stolen := withFactor(ada) // it has no recent sign-in
+	owner := object{"roles": []string{org.Owner}}
+	for _, reply := range []modulestest.Reply{
+		c.send(t, stolen, "DELETE /orgs/{org}"),
+		c.send(t, stolen, "POST /orgs/{org}/ownership", object{"user": thief.User}),
+		c.send(t, stolen, "PUT /orgs/{org}/members/"+thief.User+"/roles", owner),
+		c.send(t, stolen, "POST /orgs/{org}/invitations", object{"email": "eve@example.com", "roles": owner["roles"]}),
+		c.send(t, stolen, "DELETE /orgs/{org}/members/"+partner.User),
+	} {
+		reply.Problem(t, 403, "recent_sign_in_required")
+	}
+	reply := c.send(t, stolen, "PUT /orgs/{org}/members/"+ada.User+"/roles", object{"roles": []string{org.Owner, "nurse"}})
+	require.Equal(t, http.StatusNoContent, reply.Status, "%s", reply.Body)
+}
+
 func TestRequiredSecondFactor(t *testing.T) {
 	t.Parallel()
 	gateway := gatewayfx.With(gatewayfx.Options{Identify: identifyWithFactor})

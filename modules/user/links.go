@@ -12,7 +12,8 @@ type Links interface {
 	// Errors: Invalid, Exhausted "too_many_mails", Unavailable "mail_not_set_up" or "mail_queue_full".
 	RequestReset(ctx context.Context, r LinkRequest) (LinkReply, error)
 
-	// ResetPassword uses up a reset link: it sets the password, ends all sessions and marks the address verified.
+	// ResetPassword uses up a reset link: it sets the password and ends all sessions. It marks the address verified, unless the
+	// account has a second factor.
 	// Errors: Invalid "invalid_link"; Invalid for a password that breaks a rule, which leaves the link usable.
 	ResetPassword(ctx context.Context, r ResetPasswordRequest) (User, error)
 

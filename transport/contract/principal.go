@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holon/transport/runtime/calls/callctx"
+	"holon/transport/status"
 )
 
 // RoleAdmin is the role of users who may read and change the data of other users.
@@ -112,6 +113,16 @@ const moduleSubjectPrefix = "module:"
 // identity is valid for one call only. The called module's node creates it, and no other node accepts it.
 func (p Principal) Module() bool {
 	return strings.HasPrefix(p.Subject, moduleSubjectPrefix) && !p.External()
+}
+
+// ErrSignInNotRecent refuses a change for which the user must sign in again; see [Principal.HasSignedInSince]. It is no Unauthenticated
+// error, because a client would then refresh or discard its valid token.
+var ErrSignInNotRecent = status.New(status.PermissionDenied, "recent_sign_in_required", "this change needs a recent sign-in").
+	With(status.DetailHint, "sign in again, and repeat the request; an API key cannot make this change")
+
+// HasSignedInSince reports whether the user's sign-in is no older than t. It is false for an API key, and true for a module with a Grant.
+func (p Principal) HasSignedInSince(t time.Time) bool {
+	return p.Module() || p.Key == "" && !p.SignedInAt.Before(t)
 }
 
 // Admin reports whether the caller has the admin role.

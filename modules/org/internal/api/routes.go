@@ -39,7 +39,7 @@ func addOrgRoutes(a *web.API, s org.Service, d *directory.Directory) {
 		About:  "To change require_second_factor, you must have signed in with a second factor.",
 		Tenant: org.InPath(org.Admin)}, changingAccess(d, s.Update))
 	web.Bind(a, web.Route{Method: http.MethodDelete, Path: "/orgs/{org}", ID: "delete-org", Summary: "Delete an organisation",
-		About:  "Ends all access, and begins to erase the organisation's data in every module. That cannot be undone.",
+		About:  "Ends all access, and begins to erase the organisation's data in every module. That cannot be undone, and needs a recent sign-in.",
 		Tenant: org.InPath(org.Owner), Status: http.StatusAccepted, Codes: conflict}, changingAccess(d, s.Delete))
 	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orgs/{org}/erasure", ID: "get-org-erasure", Summary: "Follow an erasure",
 		About: "For the person who has deleted the organisation, for 30 days.", Codes: notFound}, s.GetErasure)
@@ -51,13 +51,13 @@ func addMemberRoutes(a *web.API, s org.Members, d *directory.Directory) {
 	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orgs/{org}/members", ID: "list-org-members", Summary: "List the members",
 		Tenant: org.InPath()}, s.ListMembers)
 	web.Bind(a, web.Route{Method: http.MethodPut, Path: "/orgs/{org}/members/{user}/roles", ID: "set-org-roles",
-		Summary: "Set the roles of a member", About: "Only an owner can change an owner, or give that role.",
+		Summary: "Set the roles of a member", About: "Only an owner can change an owner, or after a recent sign-in give or take that role.",
 		Tenant: org.InPath(org.Admin), Status: http.StatusNoContent, Codes: refused}, changingAccess(d, s.SetRoles))
 	web.Bind(a, web.Route{Method: http.MethodDelete, Path: "/orgs/{org}/members/{user}", ID: "remove-org-member",
-		Summary: "Remove a member, or leave", About: "For admins, and for the member. Only an owner can remove an owner.",
+		Summary: "Remove a member, or leave", About: "For admins, and for the member. Removing an owner needs an owner's recent sign-in.",
 		Tenant: evenWithoutFactor, Status: http.StatusNoContent, Codes: refused}, changingAccess(d, s.RemoveMember))
 	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/orgs/{org}/ownership", ID: "transfer-org", Summary: "Hand over the ownership",
-		About:  "The member becomes an owner, and you become an admin.",
+		About:  "The member becomes an owner, and you become an admin. It needs a recent sign-in.",
 		Tenant: org.InPath(org.Owner), Status: http.StatusNoContent, Codes: notFound}, changingAccess(d, s.TransferOwnership))
 }
 

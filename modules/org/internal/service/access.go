@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"slices"
+	"time"
 
 	"holon/modules/org"
 	"holon/modules/org/internal/secondfactor"
@@ -80,10 +81,25 @@ func (s *Service) requireAdmin(ctx context.Context) (roleSet, error) {
 
 func (s *Service) requireOwner(ctx context.Context) (roleSet, error) {
 	roles, err := s.callerRoles(ctx)
-	if err == nil && !roles.isOwner() {
-		return nil, errNotOwner
+	if err != nil {
+		return nil, err
 	}
-	return roles, err
+	return roles, checkOwnerRights(ctx, roles)
+}
+
+// recentSignIn is how long after a sign-in an owner may delete the organisation, or change who owns it.
+const recentSignIn = 10 * time.Minute
+
+// checkOwnerRights fails unless the caller, who has these roles, is an owner after a recent sign-in. With a stolen token, a thief could
+// otherwise delete the organisation, or become its owner.
+func checkOwnerRights(ctx context.Context, caller roleSet) error {
+	switch {
+	case !caller.isOwner():
+		return errNotOwner
+	case !contract.PrincipalOf(ctx).HasSignedInSince(time.Now().Add(-recentSignIn)):
+		return contract.ErrSignInNotRecent
+	}
+	return nil
 }
 
 // asAdmin runs a change in a transaction, if the caller is an admin. The change gets the caller's roles.

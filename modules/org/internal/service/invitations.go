@@ -45,8 +45,8 @@ func (s *Service) Invite(ctx context.Context, r org.InviteRequest) (org.Invitati
 		if err := cmp.Or(err, validateEmail(r.Email)); err != nil {
 			return err
 		}
-		if !mayInvite(caller, roles) {
-			return errNotOwner
+		if err := checkOwnerRights(ctx, caller); err != nil && roles.isOwner() {
+			return err
 		}
 		if page == "" {
 			return errNoInvitationPage

@@ -62,8 +62,11 @@ func (s *Service) SetRoles(ctx context.Context, r org.SetRolesRequest) (struct{}
 		if err != nil {
 			return err
 		}
-		if (before.isOwner() || after.isOwner()) && !caller.isOwner() {
+		if before.isOwner() && !caller.isOwner() {
 			return errNotOwner
+		}
+		if err := checkOwnerRights(ctx, caller); err != nil && before.isOwner() != after.isOwner() {
+			return err
 		}
 		return s.updateMember(ctx, r.User, before, after)
 	})
@@ -88,8 +91,8 @@ func (s *Service) RemoveMember(ctx context.Context, r org.RemoveMemberRequest) (
 		if err != nil {
 			return err
 		}
-		if roles.isOwner() && !caller.isOwner() {
-			return errNotOwner
+		if err := checkOwnerRights(ctx, caller); err != nil && roles.isOwner() {
+			return err
 		}
 		return s.removeMember(ctx, r.User, roles)
 	})

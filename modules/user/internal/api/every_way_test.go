@@ -119,6 +119,9 @@ func TestEveryWayToASessionNeedsTheFactor(t *testing.T) {
 	}
 	t.Run("with the password", tryAll)
 	x.resetPassword()
+	ada, err := modulestest.Client[user.Operators](x.node, "user", contract.Node).Find(t.Context(), user.FindRequest{Email: "ada@example.com"})
+	require.NoError(t, err)
+	require.False(t, ada.EmailVerified, "whoever has the mailbox need not be the one who has the factor")
 	t.Run("after a reset link", tryAll)
 }
 

@@ -42,10 +42,18 @@ func (a *AddressVerifier) ByEmail(ctx context.Context, email string) (Account, e
 
 // ResetPassword stores a new password hash and ends all sessions, in the transaction of ctx. It also marks the address verified,
 // because the user has opened a link that was sent there.
+//
+// That does not hold for an account with a second factor, which the reset leaves in place. A stranger may have registered the address
+// and added the factor, and must not get a verified address when its real owner tries to take the account back.
 func (a *AddressVerifier) ResetPassword(ctx context.Context, account Account, hash string) (user.User, error) {
-	return a.saveWithVerifiedEmail(ctx, account, func(ctx context.Context, db AccountTables, account *Account) error {
+	reset := func(ctx context.Context, db AccountTables, account *Account) error {
 		return a.passwords.resetPassword(ctx, db, account, hash)
-	})
+	}
+	if !account.HasSecondFactor() {
+		return a.saveWithVerifiedEmail(ctx, account, reset)
+	}
+	err := a.store.Join(ctx, func(ctx context.Context, db AccountTables) error { return reset(ctx, db, &account) })
+	return account.Profile(), err
 }
 
 // MarkVerified saves the account with its address marked verified, in the transaction of ctx.

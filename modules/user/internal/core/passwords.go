@@ -71,7 +71,7 @@ func (p *Passwords) verifyOwner(ctx context.Context, req user.ChangePasswordRequ
 		return verifiedAccount{}, err
 	}
 	if !account.isPasswordEnough() && (contract.PrincipalOf(ctx).Subject != req.ID || p.sessions.requireRecentSignIn(ctx, account) != nil) {
-		return verifiedAccount{}, errNotRecent
+		return verifiedAccount{}, contract.ErrSignInNotRecent
 	}
 	if account.PasswordHash == "" {
 		device, err := p.auth.devices.identify(ctx, account.Email, req.DeviceToken)

@@ -77,7 +77,7 @@ func (s *SignIns) recentCaller(ctx context.Context) (Account, error) {
 	err = readAnywhere(s.store)(ctx, func(ctx context.Context, db AccountTables) error {
 		seq, err := lastRevocationOfAccount(ctx, db.Revocations, account.ID)
 		if err == nil && time.UnixMicro(seq).Unix() > contract.PrincipalOf(ctx).SignedInAt.Unix() {
-			return errNotRecent
+			return contract.ErrSignInNotRecent
 		}
 		return cmp.Or(err, s.sessions.requireRecentSignIn(ctx, account))
 	})
