@@ -493,6 +493,15 @@ registry:
   #anonymous_read: false
 
 user:
+  # public address of the site, without a path, such as https://shop.example.com
+  # HOLON_USER_URL
+  #url: ""
+  # further addresses at which users sign in, such as https://shop.example.org; no wildcards
+  # HOLON_USER_ORIGINS
+  #origins: []
+  # domain on and below which a passkey works; a change makes existing passkeys useless; empty means the host of url
+  # HOLON_USER_PASSKEY_DOMAIN
+  #passkey_domain: ""
   # how long an access token is valid; 1m to 24h
   # HOLON_USER_TOKEN_TTL
   #token_ttl: 1h
@@ -517,15 +526,49 @@ user:
   # let only admins, and modules with a Grant, create accounts; auto closes POST /users if the gateway has issuers, Identify or an Authenticator
   # HOLON_USER_SIGN_UP_CLOSED
   #sign_up_closed: auto
+  # make each user set up a second factor at the next sign-in; sessions without one end at their next refresh
+  # HOLON_USER_REQUIRE_SECOND_FACTOR
+  #require_second_factor: false
+  # how long after a sign-in a user may change the address or a factor, or delete the account; 1m to 1h
+  # HOLON_USER_RECENT_SIGN_IN
+  #recent_sign_in: 10m
+  # identity providers for signing in, such as {preset: google, client_id: ID} or {name: staff, issuer: URL, client_id: ID}
+  # a list, which only the file can set; each item has these settings:
+  #   name: ""
+  #     name in the redirect URI, USER_URL/sessions/providers/NAME/callback; empty means the preset
+  #   title: ""
+  #     name that users see; empty means that of the preset, or else the name
+  #   preset: ""
+  #     google, microsoft or github; empty for any other provider, which needs issuer
+  #   issuer: ""
+  #     issuer URL of an OpenID Connect provider, exactly as its discovery document has it
+  #   client_id: ""
+  #     client ID that the provider has given you
+  #   client_secret: ""
+  #     client secret; user.provider_secrets keeps it out of this file
+  #   domain: ""
+  #     for the preset google: admit only the users of this Google Workspace domain
+  #   tenant: ""
+  #     for the preset microsoft: a tenant's ID, or organizations, consumers or common
+  #providers: []
+  # client secrets of the providers, each as NAME=SECRET
+  # HOLON_USER_PROVIDER_SECRETS, HOLON_USER_PROVIDER_SECRETS_FILE
+  #provider_secrets: []
+  # path or URL of your own page that finishes a sign-in through a provider; empty means /users/sign-in
+  # HOLON_USER_PROVIDER_PAGE
+  #provider_page: ""
+  # keys for the secrets of time-based codes, as from openssl rand -hex 32; the first encrypts, and all decrypt; empty means that only passkeys can be second factors
+  # HOLON_USER_FACTOR_KEYS, HOLON_USER_FACTOR_KEYS_FILE
+  #factor_keys: []
 
   mail:
-    # public address of the gateway, such as https://shop.example.com; links in mails begin with it
+    # address with which links in mails begin, which may have a path; empty means user.url
     # HOLON_USER_MAIL_URL
     #url: ""
-    # URL of your own page for password reset links; empty means the built-in page below url
+    # URL or path of your own page for password reset links; empty means the built-in page below url
     # HOLON_USER_MAIL_RESET_PAGE
     #reset_page: ""
-    # URL of your own page for verification links; empty means the built-in page below url
+    # URL or path of your own page for verification links; empty means the built-in page below url
     # HOLON_USER_MAIL_VERIFY_PAGE
     #verify_page: ""
     # how email addresses are verified; optional sends a link on request, send also sends one to each new address and changes an address only when its link is used, and require also refuses sign-in until the link is used
