@@ -48,6 +48,8 @@ var audiences = map[string]audience{
 	"request-verification": forAll, "verify-email": forAll, "get-verification-page": forAll, "check-link": forAll,
 	"get-sign-in-page": forAll, "get-sign-up-page": forAll, "get-forgot-password-page": forAll, "get-second-factor-page": forAll,
 	"get-security-page": forAll, "get-page-style": forAll, "get-sign-in-options": forAll,
+	"begin-provider-sign-in": forAll, "return-from-provider": forAll, "sign-in-with-provider": forAll,
+	"link-identity": forSignedIn, "list-identities": forSignedIn, "unlink-identity": forSignedIn,
 	"get-current-user": forUsers, "place-order": forUsers, "list-orders": forUsers,
 	"get-user": forOwners, "update-user": forOwners, "delete-user": forOwners,
 	"get-order": forOwnersHidden, "cancel-order": forOwnersHidden,

@@ -88,6 +88,13 @@ var sampleRequests = map[string]apiRequest{
 	"verify-email":          {method: "POST", path: "/users/verify-email"},
 	"check-link":            {method: "POST", path: "/users/check-link"},
 
+	"begin-provider-sign-in": {method: "POST", path: "/sessions/providers/acme/challenge"},
+	"return-from-provider":   {method: "GET", path: "/sessions/providers/acme/callback"},
+	"sign-in-with-provider":  {method: "POST", path: "/sessions/providers/acme"},
+	"link-identity":          {method: "POST", path: "/users/me/identities"},
+	"list-identities":        {method: "GET", path: "/users/me/identities"},
+	"unlink-identity":        {method: "DELETE", path: "/users/me/identities/i1"},
+
 	"get-sign-in-options":      {method: "GET", path: "/sessions/options"},
 	"get-sign-in-page":         {method: "GET", path: "/users/sign-in"},
 	"get-sign-up-page":         {method: "GET", path: "/users/sign-up"},
@@ -102,13 +109,15 @@ var sampleRequests = map[string]apiRequest{
 //   - TestOperationPermissions tests API keys with the wrong scope.
 //   - The tests of the user module cover too many wrong attempts, a closed sign-up and pending addresses.
 //   - The built-in pages ignore unknown parameters, so nothing makes them respond with 422.
-//   - The tests of the user module also cover second factors, whose routes need an authenticator.
+//   - The tests of the user module also cover second factors and providers, whose routes need an authenticator or a provider.
 //   - TestDrain covers a node that is not ready.
 //   - A deleted account gets 404 only until the gateway learns of the deletion. The modules test that.
 //   - Only gateways of earlier releases respond to get-keys with 422, and to sign-out with 404.
 var codesTestedElsewhere = map[string][]int{
 	"get-sign-in-page": {422}, "get-sign-up-page": {422}, "get-forgot-password-page": {422}, "get-second-factor-page": {422},
 	"get-security-page": {422}, "get-reset-page": {422}, "get-verification-page": {422}, "get-page-style": {422},
+	"begin-provider-sign-in": {200, 401, 403, 404}, "return-from-provider": {303, 422}, "sign-in-with-provider": {201, 401, 403, 404, 409, 429},
+	"link-identity": {201, 403, 404, 409, 429}, "list-identities": {200, 403, 404}, "unlink-identity": {200, 403, 404, 409},
 	"sign-in-with-code": {201, 401, 403, 429}, "begin-passkey-sign-in": {200, 401, 404, 409}, "sign-in-with-passkey": {201, 401, 403, 409},
 	"list-factors": {200, 403, 404}, "begin-factor": {200, 401, 403, 404, 409}, "add-factor": {201, 401, 403, 404, 409},
 	"remove-factor": {200, 403, 404, 409}, "replace-recovery-codes": {200, 403, 404, 409},
@@ -130,6 +139,10 @@ var sampleBodies = map[string]string{
 	"sign-in-with-passkey":  `{"ticket":"none","credential":{}}`,
 	"begin-factor":          `{"kind":"totp"}`,
 	"add-factor":            `{"ticket":"none","code":"123456"}`,
+
+	"begin-provider-sign-in": `{}`,
+	"sign-in-with-provider":  `{"ticket":"none","response":"none"}`,
+	"link-identity":          `{"ticket":"none","response":"none"}`,
 
 	"refresh-session": `{"refresh_token":"none"}`,
 	"change-password": `{"current_password":"correct horse","password":"correct horse"}`,
@@ -331,6 +344,9 @@ func (c *apiChecker) checkBadRequests(p testAccounts) {
 		if op.id == "get-health" || op.id == "get-keys" || strings.Contains(op.id, "-page") {
 			unknown = 200 // monitors and JWT libraries add cache breakers, and mail services add trackers to links
 		}
+		if op.id == "return-from-provider" {
+			unknown = 404 // providers add parameters of their own, and this program has no provider
+		}
 		c.expect(unknown, with(func(r *apiRequest) { r.path += "?no=such" }))
 		if op.secured {
 			c.expect(401, with(func(r *apiRequest) { r.token = "" }))
@@ -400,6 +416,8 @@ func (c *apiChecker) checkTimeoutOrFullDisk(code int, requestTimeout time.Durati
 			failingHandler(user.RemoveFactor, fail), failingHandler(user.ReplaceRecoveryCodes, fail),
 			failingHandler(user.Refresh, fail), failingHandler(user.ListSessions, fail), failingHandler(user.EndSessions, fail), failingHandler(user.ChangePassword, fail),
 			failingHandler(user.SetSuspended, fail), failingHandler(user.CheckLink, fail), failingHandler(user.GetSignInOptions, fail),
+			failingHandler(user.BeginWithProvider, fail), failingHandler(user.ReturnFromProvider, fail), failingHandler(user.LinkIdentity, fail),
+			failingHandler(user.SignInWithProvider, fail), failingHandler(user.ListIdentities, fail), failingHandler(user.UnlinkIdentity, fail),
 			failingHandler(user.SetRoles, fail), failingHandler(user.Delete, fail), failingHandler(user.List, fail)),
 		modulestest.Fake(orderfx.Module(), failingHandler(order.Place, fail), failingHandler(order.Get, fail), failingHandler(order.List, fail),
 			failingHandler(order.Confirm, fail), failingHandler(order.Cancel, fail)),

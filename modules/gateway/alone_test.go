@@ -47,9 +47,13 @@ func TestGatewayWithoutUserModule(t *testing.T) {
 			"POST /users/check-link": `{"token":"x"}`,
 			"POST /orders":           `{"currency":"EUR","items":[{"sku":"x","quantity":1,"unit_price":1}]}`,
 			"PUT /registry/services/{name}/instances/{id}": `{"address":"10.0.0.1:80"}`,
+
+			"POST /sessions/second-factor":    `{"sign_in_token":"x","code":"123456"}`,
+			"POST /sessions/passkey":          `{"ticket":"x","credential":{}}`,
+			"POST /sessions/providers/{name}": `{"ticket":"x","response":"x"}`,
 		}
 		routes := n.API.Routes()
-		require.Len(t, routes, 39, "this test is to know all routes")
+		require.Len(t, routes, 60, "this test is to know all routes")
 		for _, route := range routes {
 			name := route.Method + " " + route.Path
 			t.Run(name, func(t *testing.T) {
