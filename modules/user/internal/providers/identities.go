@@ -28,6 +28,9 @@ var (
 
 // LinkIdentity implements user.Providers.
 func (s *Service) LinkIdentity(ctx context.Context, proof user.ProviderProof) (user.Identity, error) {
+	if _, err := s.signIns.Caller(ctx); err != nil {
+		return user.Identity{}, err
+	}
 	f, response, err := s.openProof(ctx, linkPurpose, proof)
 	if err != nil {
 		return user.Identity{}, err
