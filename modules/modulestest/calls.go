@@ -46,11 +46,12 @@ func AsMember[T any](t *testing.T, v contract.ContextValue[T], tenant T, subject
 	return contract.WithPrincipal(ctx, justSignedIn(subject, tenantroles.Add(ctx, v.Name, nil, roles)))
 }
 
-// justSignedIn returns the principal of a user who has signed in now. An anonymous user has not signed in.
+// justSignedIn returns the principal of a user whose sign-in stays recent for the whole test, and so lies in the future. An anonymous
+// user has not signed in.
 func justSignedIn(subject string, roles []string) contract.Principal {
 	p := contract.Principal{Subject: subject, Roles: roles}
 	if !p.Anonymous() {
-		p.SignedInAt = time.Now().UTC().Truncate(time.Second)
+		p.SignedInAt = time.Now().Add(time.Hour).UTC().Truncate(time.Second)
 	}
 	return p
 }

@@ -13,6 +13,8 @@ type Devices interface {
 type IdentifyDeviceRequest struct {
 	Email       string `json:"email"`
 	DeviceToken string `json:"device_token"`
+	// SignInToken takes the place of both in the second step of a sign-in. If it is not valid, the call fails.
+	SignInToken string `json:"sign_in_token,omitempty"`
 }
 
 // Device is a client that has signed in to an account before.

@@ -96,8 +96,8 @@ type SignInWithCodeRequest struct {
 	Code        string `json:"code"`
 	// Client is the client's IP address, or "" if it is not known.
 	Client string `json:"client,omitempty"`
-	// ReplacesRefreshToken is the result of web.RefreshTokenOf. Its session ends if it belongs to the same account.
-	ReplacesRefreshToken string `json:"replaces_refresh_token,omitempty"`
+	// Replaces is the result of web.RefreshTokenOf. Its session ends if it belongs to the same account.
+	Replaces string `json:"replaces,omitempty"`
 }
 
 // BeginPasskeySignInRequest requests a challenge for the passkeys of a sign-in token's account. Without a token, any passkey will do.
@@ -111,9 +111,9 @@ type BeginPasskeySignInRequest struct {
 type SignInWithPasskeyRequest struct {
 	Ticket     string          `json:"ticket"`
 	Credential json.RawMessage `json:"credential"`
-	// Client and ReplacesRefreshToken are as in SignInWithCodeRequest.
-	Client               string `json:"client,omitempty"`
-	ReplacesRefreshToken string `json:"replaces_refresh_token,omitempty"`
+	// Client and Replaces are as in SignInWithCodeRequest.
+	Client   string `json:"client,omitempty"`
+	Replaces string `json:"replaces,omitempty"`
 }
 
 // ListFactorsRequest is the empty request of ListFactors.

@@ -92,8 +92,8 @@ type ProviderSignInRequest struct {
 	Proof    ProviderProof `json:"proof"`
 	// Client is the client's IP address, or "" if it is not known.
 	Client string `json:"client,omitempty"`
-	// ReplacedToken is the result of web.RefreshTokenOf. Its session ends if it is of the same account.
-	ReplacedToken string `json:"replaced_token,omitempty"`
+	// Replaces is the result of web.RefreshTokenOf. Its session ends if it is of the same account.
+	Replaces string `json:"replaces,omitempty"`
 	// ClosedByDefault has the same meaning as in a RegisterRequest.
 	ClosedByDefault bool `json:"closed_by_default,omitempty"`
 }

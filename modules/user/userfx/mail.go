@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -119,7 +118,7 @@ func (p workerParams) newWorker() (*links.Worker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the address of links in mails: %w", err)
 	}
-	prefix := strings.TrimRight(base.EscapedPath(), "/")
+	prefix := p.Sites.PathPrefix()
 	return links.NewWorker(p.Queue, p.Core.Addresses, links.MailComposer{
 		ResetPage: cmp.Or(s.ResetPage, prefix+api.ResetPath), VerifyPage: cmp.Or(s.VerifyPage, prefix+api.VerifyPath),
 		Origin: base.Scheme + "://" + base.Host, Sites: p.Sites, Rewrite: p.Options.Texts,

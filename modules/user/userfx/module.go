@@ -88,7 +88,7 @@ func addRoutes(a *web.API, program kernel.Placement, service user.Service, sessi
 	} else {
 		api.AddRoutes(a, clients)
 	}
-	api.AddFactorRoutes(a, factors)
+	api.AddFactorRoutes(a, factors, devices)
 }
 
 // contractImplementation implements all methods of the module's contract, by embedding core.Core and the service that handles the

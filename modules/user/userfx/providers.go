@@ -38,7 +38,7 @@ func (s *Settings) validateProviders() error {
 		}
 		names = append(names, name)
 	}
-	return errors.Join(append(problems, validateProviderSecrets(s.ProviderSecrets), validateProviderPage(s.ProviderPage))...)
+	return errors.Join(append(problems, validateProviderSecrets(s.ProviderSecrets), validatePage("provider_page", s.ProviderPage))...)
 }
 
 // validateProviderSecrets accepts a secret whose provider is not in the list, so that the operator can add it first. The errors quote
@@ -54,16 +54,6 @@ func validateProviderSecrets(items []string) error {
 			return configs.Invalid("provider_secrets", "has a second secret for one provider in item %d", i+1)
 		}
 		names = append(names, name)
-	}
-	return nil
-}
-
-func validateProviderPage(page string) error {
-	if strings.HasPrefix(page, "/") {
-		page = "https://example.com" + page // the flow's site takes this place
-	}
-	if validateURL("provider_page", page, "") != nil {
-		return configs.Invalid("provider_page", "must be a path such as /login, or a URL such as https://app.example.com/login")
 	}
 	return nil
 }
@@ -88,8 +78,8 @@ func newProviders(settings *Settings, node modules.Node, db *moduledb.DB, signIn
 		clients[i] = idp.New(p, idp.NewTransport(node.Roots))
 	}
 	return providers.New(providers.Params{
-		Providers: clients, Page: cmp.Or(settings.ProviderPage, defaultProviderPage), DB: db, SignIns: signIns, Tickets: tickets,
-		Sites: known, Log: log, Now: time.Now,
+		Providers: clients, Page: cmp.Or(settings.ProviderPage, known.PathPrefix()+defaultProviderPage), DB: db, SignIns: signIns,
+		Tickets: tickets, Sites: known, Log: log, Now: time.Now,
 	})
 }
 

@@ -51,6 +51,7 @@ func RestoredCredentialsWarning(c *cobra.Command, p program.Program, modules ...
 const restoredAccountsWarning = `
 Access that has ended since the time of this data can come back: sessions, revoked API keys, deleted or suspended accounts, removed
 roles, old passwords and unexpired links. A gateway refuses only the tokens and keys whose end it remembers.
+Second factors and linked providers are as they were then. Tell your users: a password alone signs in where a factor was added since.
 When the nodes run, end all sessions, and review the admins, the accounts and the keys:
   holon user sign-out --everybody%[1]s
   holon user ls --role admin%[1]s

@@ -7,12 +7,10 @@
 /** @param {string} id */
 const byID = id => /** @type {HTMLElement} */ (document.getElementById(id))
 
-/** The invitation's token waits in the tab's storage during a sign-in, so that it is in no address. */
+/** The invitation's token waits in this item during a sign-in, which may go on in the new tab of a mailed link. */
 const invitationItem = 'holon.invitation'
 /** Without the gateway's option Cookie, the sign-in page leaves its access token in this item. */
 const accessTokenItem = 'holon.token'
-
-const deadLinkText = 'This link no longer works. It has expired, or was used, revoked or replaced. Ask for a new invitation.'
 
 /** @type {Offer} */
 let offer = { org: '', name: '', email: '' }
@@ -53,11 +51,16 @@ function describeFailure({ status, detail, hint }) {
 /** Shows the way into the organisation. The history entry keeps the offer for a reload. */
 function showMembership() {
   history.replaceState(offer, '')
-  sessionStorage.removeItem(invitationItem)
+  localStorage.removeItem(invitationItem)
   byID('heading').textContent = offer.name
   byID('onward').setAttribute('href', `../#org=${offer.org}`)
   byID('onward').textContent = `Continue to ${offer.name}`
   show('You are a member now.')
+}
+
+function showDeadLink() {
+  localStorage.removeItem(invitationItem)
+  show('This link no longer works. It has expired, or was used, revoked or replaced. Ask for a new invitation.')
 }
 
 function showSignIn() {
@@ -82,11 +85,11 @@ async function endSessionOfTab() {
 }
 
 async function accept() {
-  const result = await send('POST', 'accept', { token: sessionStorage.getItem(invitationItem) })
+  const result = await send('POST', 'accept', { token: localStorage.getItem(invitationItem) })
   if (result.status === 200 || result.code === 'already_member') {
     await endSessionOfTab()
     showMembership()
-  } else if (result.code === 'invalid_invitation') show(deadLinkText)
+  } else if (result.code === 'invalid_invitation') showDeadLink()
   else if (result.status === 401 || result.code === 'wrong_account') showSignIn()
   else show(describeFailure(result), 'accept')
 }
@@ -95,18 +98,19 @@ async function openPage() {
   byID('site').textContent = location.host
   const tokenInLink = new URLSearchParams(location.hash.slice(1)).get('token')
   if (tokenInLink) {
-    sessionStorage.setItem(invitationItem, tokenInLink)
+    localStorage.setItem(invitationItem, tokenInLink)
     history.replaceState(null, '', location.pathname)
   }
   if (history.state?.org) {
     offer = history.state
     return showMembership()
   }
-  const token = sessionStorage.getItem(invitationItem)
+  const token = localStorage.getItem(invitationItem)
   if (!token) return show('This link is not complete. Open the whole link from the mail.')
   byID('status').textContent = 'Checking the link…'
   const result = await send('POST', 'check', { token })
-  if (result.status !== 200) return show(result.status === 422 ? deadLinkText : describeFailure(result))
+  if (result.status === 422) return showDeadLink()
+  if (result.status !== 200) return show(describeFailure(result))
   offer = /** @type {Offer} */ (result.body)
   document.title = `Join ${offer.name}`
   byID('heading').textContent = document.title

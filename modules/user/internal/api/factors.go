@@ -15,15 +15,18 @@ import (
 const maxFactorBody = 32 << 10
 
 // factorRoutes are the routes for signing in with a second factor, and for managing one's own factors.
-type factorRoutes struct{ factors user.Factors }
+type factorRoutes struct {
+	factors user.Factors
+	devices user.Devices
+}
 
 // AddFactorRoutes adds the routes for second factors.
-func AddFactorRoutes(a *web.API, factors user.Factors) {
-	r := factorRoutes{factors}
+func AddFactorRoutes(a *web.API, factors user.Factors, devices user.Devices) {
+	r := factorRoutes{factors, devices}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions/second-factor", ID: "sign-in-with-code",
 		Summary: "Complete a sign-in with a code",
 		About:   "Takes a time-based code or a recovery code. Each works once. Wrong time-based codes are limited for each account.",
-		Access:  web.Public, Status: http.StatusCreated, NeedsClient: true, MaxBody: maxFactorBody, Yields: true,
+		Access:  web.Public, Status: http.StatusCreated, NeedsClient: true, AdmitsDevices: true, MaxBody: maxFactorBody, Yields: true,
 		Codes: []status.Code{status.Unauthenticated, status.PermissionDenied, status.Exhausted, status.StorageFull}}, r.signInWithCode)
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions/passkey/challenge", ID: "begin-passkey-sign-in",
 		Summary: "Begin a sign-in with a passkey",
@@ -75,8 +78,11 @@ type signInWithCodeIn struct {
 }
 
 func (r factorRoutes) signInWithCode(ctx context.Context, in *signInWithCodeIn) (*loginOut, error) {
+	if err := admitDevice(ctx, r.devices, user.IdentifyDeviceRequest{SignInToken: in.Body.SignInToken}); err != nil {
+		return nil, err
+	}
 	s, err := r.factors.SignInWithCode(ctx, user.SignInWithCodeRequest{
-		SignInToken: in.Body.SignInToken, Code: in.Body.Code, Client: clientIP(ctx), ReplacesRefreshToken: web.RefreshTokenOf(ctx),
+		SignInToken: in.Body.SignInToken, Code: in.Body.Code, Client: clientIP(ctx), Replaces: web.RefreshTokenOf(ctx),
 	})
 	return tokenResponse(ctx, s, err)
 }
@@ -104,7 +110,7 @@ type signInWithPasskeyIn struct {
 
 func (r factorRoutes) signInWithPasskey(ctx context.Context, in *signInWithPasskeyIn) (*loginOut, error) {
 	s, err := r.factors.SignInWithPasskey(ctx, user.SignInWithPasskeyRequest{
-		Ticket: in.Body.Ticket, Credential: in.Body.Credential, Client: clientIP(ctx), ReplacesRefreshToken: web.RefreshTokenOf(ctx),
+		Ticket: in.Body.Ticket, Credential: in.Body.Credential, Client: clientIP(ctx), Replaces: web.RefreshTokenOf(ctx),
 	})
 	return tokenResponse(ctx, s, err)
 }

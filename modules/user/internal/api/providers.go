@@ -104,7 +104,7 @@ type signInWithProviderIn struct {
 
 func (r providerRoutes) signIn(ctx context.Context, in *signInWithProviderIn) (*loginOut, error) {
 	s, err := r.providers.SignInWithProvider(ctx, user.ProviderSignInRequest{
-		Provider: in.Name, Proof: user.ProviderProof(in.Body), Client: clientIP(ctx), ReplacedToken: web.RefreshTokenOf(ctx),
+		Provider: in.Name, Proof: user.ProviderProof(in.Body), Client: clientIP(ctx), Replaces: web.RefreshTokenOf(ctx),
 		ClosedByDefault: r.hasOtherUsers,
 	})
 	return tokenResponse(ctx, s, err)

@@ -24,18 +24,21 @@ type loginOut struct {
 
 func (r *accountRoutes[P]) login(ctx context.Context, in *loginIn) (*loginOut, error) {
 	deviceToken := web.DeviceTokenOf(ctx)
-	err := web.AdmitDevice(ctx, func() string {
-		// After an error, the device is unknown and the rate limit holds.
-		device, _ := r.devices.IdentifyDevice(ctx, user.IdentifyDeviceRequest{Email: in.Body.Email, DeviceToken: deviceToken})
-		return device.Name
-	})
-	if err != nil {
+	if err := admitDevice(ctx, r.devices, user.IdentifyDeviceRequest{Email: in.Body.Email, DeviceToken: deviceToken}); err != nil {
 		return nil, err
 	}
 	s, err := r.service.Login(ctx, user.LoginRequest{
 		Email: in.Body.Email, Password: in.Body.Password, Client: clientIP(ctx), DeviceToken: deviceToken, Replaces: web.RefreshTokenOf(ctx),
 	})
 	return tokenResponse(ctx, s, err)
+}
+
+// admitDevice completes the rate limit of a route with AdmitsDevices.
+func admitDevice(ctx context.Context, devices user.Devices, r user.IdentifyDeviceRequest) error {
+	return web.AdmitDevice(ctx, func() string {
+		device, _ := devices.IdentifyDevice(ctx, r) // after an error, the device is unknown and the rate limit holds
+		return device.Name
+	})
 }
 
 // refreshCookieTTL is the longest possible lifetime of a session, so that the browser never drops the cookie before the session ends.

@@ -220,8 +220,9 @@ func (a *Accounts) changeEmail(ctx context.Context, db AccountTables, account *A
 	email := *req.Email
 	isConfirmed := knowsPassword && account.isPasswordEnough()
 	if !isConfirmed {
-		err := a.sessions.requireRecentSignIn(ctx, *account)
-		if err != nil && !IsSameMailbox(email, account.Email) {
+		err := a.sessions.requireRecentSignIn(ctx, db, *account)
+		isHarmless := errors.Is(err, contract.ErrSignInNotRecent) && IsSameMailbox(email, account.Email)
+		if err != nil && !isHarmless {
 			return err
 		}
 		isConfirmed = err == nil && contract.PrincipalOf(ctx).Subject == account.ID
@@ -299,7 +300,7 @@ func (a *Accounts) Delete(ctx context.Context, req user.DeleteRequest) (user.Del
 func (a *Accounts) checkDeletion(ctx context.Context, req user.DeleteRequest) error {
 	return a.store.View(ctx, func(ctx context.Context, db AccountTables) error {
 		account, err := readAccountToChange(ctx, db.Accounts, req.ID, req.IfVersion)
-		return cmp.Or(err, a.sessions.requireRecentSignIn(ctx, account))
+		return cmp.Or(err, a.sessions.requireRecentSignIn(ctx, db, account))
 	})
 }
 

@@ -45,6 +45,7 @@ func foldPassword(text string) string { return strings.ToLower(norm.NFC.String(t
 
 // listedDigests has the sorted digests of the passwords, names and words that zxcvbn knows. TestListedPasswords makes it from that
 // library. Importing the library here would add 2 MB to each program, and copy 1.5 MB to the heap at each start.
+// common_passwords.LICENSE is the licence of the lists.
 //
 //go:generate go test -run TestListedPasswords . -update
 //go:embed common_passwords.bin

@@ -118,10 +118,10 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 	// Times are stored and sent in UTC, with microseconds.
 	now := func() time.Time { return clock().UTC().Truncate(time.Microsecond) }
 	attempts := newWrongPasswordLimiter(stores.Attempts, s, clock)
-	devices := &Devices{store: stores.Accounts, now: now}
+	tickets := &Tickets{store: stores.Accounts, now: now}
+	devices := &Devices{store: stores.Accounts, tickets: tickets, now: now}
 	auth := &passwordAuthenticator{store: stores.Accounts, hasher: hasher, attempts: attempts, devices: devices}
 	revocations := &Revocations{store: stores.Revocations, now: now}
-	tickets := &Tickets{store: stores.Accounts, now: now}
 	sessions := &Sessions{
 		store: stores.Accounts, auth: auth, revocations: revocations, now: now, log: cmp.Or(s.Log, slog.New(slog.DiscardHandler)),
 		ttl: cmp.Or(s.SessionTTL, DefaultSessionTTL), idleTTL: cmp.Or(s.SessionIdle, DefaultSessionIdle),

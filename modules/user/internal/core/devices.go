@@ -29,8 +29,9 @@ const (
 //
 // A token is the account's ID, a dot and the deviceClaims with their MAC, both in base64. The module stores only the key of the MAC.
 type Devices struct {
-	store Store[AccountTables]
-	now   func() time.Time
+	store   Store[AccountTables]
+	tickets *Tickets
+	now     func() time.Time
 	// cachedKey is nil until the first use. The key never changes.
 	cachedKey atomic.Pointer[deviceKey]
 }
@@ -54,8 +55,15 @@ type device struct {
 	id [12]byte
 }
 
-// IdentifyDevice returns the name under which rate limits count the holder of a device token.
+// IdentifyDevice returns the name under which rate limits count the holder of a device token or a sign-in token.
 func (d *Devices) IdentifyDevice(ctx context.Context, req user.IdentifyDeviceRequest) (user.Device, error) {
+	if req.SignInToken != "" {
+		var pending pendingSignIn
+		if err := d.tickets.Open(ctx, signInTokenPurpose, req.SignInToken, &pending); err != nil {
+			return user.Device{}, err
+		}
+		return user.Device{Name: "second step of " + pending.AccountID}, nil
+	}
 	found, err := d.identify(ctx, req.Email, req.DeviceToken)
 	return user.Device{Name: found.name}, err
 }

@@ -25,7 +25,7 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 	if err := cmp.Or(requireSelfOrModule(ctx, req.ID), validatePassword(req.Password)); err != nil {
 		return user.Session{}, err
 	}
-	verified, err := p.verifyOwner(ctx, req)
+	verified, err := p.verifyCurrentPassword(ctx, req)
 	if err != nil {
 		return user.Session{}, ToStatusError(err)
 	}
@@ -43,6 +43,9 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 			return err
 		}
 		if err := verified.checkPasswordUnchanged(account); err != nil {
+			return err
+		}
+		if err := p.requireRestOfSignIn(ctx, db, account); err != nil {
 			return err
 		}
 		if err := p.savePassword(ctx, db, &account, hash); err != nil {
@@ -63,15 +66,23 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 	return session, nil
 }
 
-// verifyOwner checks the proof for a change of the password. The change opens a session, so it needs all that a sign-in would: for an
-// account with a second factor or without a password, that is the owner's own recent sign-in.
-func (p *Passwords) verifyOwner(ctx context.Context, req user.ChangePasswordRequest) (verifiedAccount, error) {
+// requireRestOfSignIn checks what a change of the password needs beside the current one. The change opens a session, so it needs all that
+// a sign-in would: for an account with a second factor or without a password, that is the owner's own recent sign-in.
+func (p *Passwords) requireRestOfSignIn(ctx context.Context, db AccountTables, account Account) error {
+	switch {
+	case account.isPasswordEnough():
+		return nil
+	case contract.PrincipalOf(ctx).Subject != account.ID:
+		return contract.ErrSignInNotRecent
+	}
+	return p.sessions.requireRecentSignIn(ctx, db, account)
+}
+
+// verifyCurrentPassword checks the current password, if the account has one.
+func (p *Passwords) verifyCurrentPassword(ctx context.Context, req user.ChangePasswordRequest) (verifiedAccount, error) {
 	account, err := readAccount(ctx, p.store.View, AccountReader.ByID, req.ID)
 	if err != nil {
 		return verifiedAccount{}, err
-	}
-	if !account.isPasswordEnough() && (contract.PrincipalOf(ctx).Subject != req.ID || p.sessions.requireRecentSignIn(ctx, account) != nil) {
-		return verifiedAccount{}, contract.ErrSignInNotRecent
 	}
 	if account.PasswordHash == "" {
 		device, err := p.auth.devices.identify(ctx, account.Email, req.DeviceToken)
@@ -87,7 +98,7 @@ func (p *Passwords) SetPassword(ctx context.Context, req user.SetPasswordRequest
 		return user.User{}, err
 	}
 	return p.setPassword(ctx, req.ID, req.Password, func(ctx context.Context, db AccountTables, account *Account, hash string) error {
-		if err := p.sessions.requireRecentSignIn(ctx, *account); err != nil {
+		if err := p.sessions.requireRecentSignIn(ctx, db, *account); err != nil {
 			return err
 		}
 		if err := p.savePassword(ctx, db, account, hash); err != nil {

@@ -21,6 +21,8 @@ const (
 type RevocationRows interface {
 	// LastSeq returns the sequence number of the newest revocation, or 0 if the table is empty.
 	LastSeq(ctx context.Context) (int64, error)
+	// LastSeqForUser is like LastSeq, for the revocations that may apply to any token of an account.
+	LastSeqForUser(ctx context.Context, userID string) (int64, error)
 	// LastForSession returns the last revocation of a session. If session is empty, it returns the last revocation of the whole
 	// account.
 	LastForSession(ctx context.Context, userID, session string) (user.Revocation, error)

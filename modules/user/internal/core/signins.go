@@ -1,10 +1,8 @@
 package core
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"holon/modules/user"
 	"holon/transport/contract"
@@ -26,6 +24,12 @@ type SignIns struct {
 func (s *SignIns) Open(ctx context.Context, in SignIn) (user.Session, error) {
 	session, err := s.sessions.signIn(ctx, in, s.sessions.requireVerifiedEmail, "")
 	return session, ToStatusError(err)
+}
+
+// Record runs a transaction for the small writes without which a sign-in cannot go on. It works on a nearly full disk, where an admin
+// must still be able to sign in.
+func (s *SignIns) Record(ctx context.Context, write func(ctx context.Context) error) error {
+	return s.store.UpdateToFreeSpace(ctx, func(ctx context.Context, _ AccountTables) error { return write(ctx) })
 }
 
 // Pending returns the account of a sign-in token that is still valid.
@@ -64,8 +68,7 @@ func (s *SignIns) Owner(ctx context.Context, token string) (Account, error) {
 	return account, err
 }
 
-// recentCaller returns the caller's account after a recent sign-in. Gateways accept a revoked token for a few more seconds, in which a
-// thief who has just been signed out must not add a way back in.
+// recentCaller returns the caller's account after a recent sign-in.
 func (s *SignIns) recentCaller(ctx context.Context) (Account, error) {
 	account, err := s.Caller(ctx)
 	if err != nil {
@@ -75,11 +78,7 @@ func (s *SignIns) recentCaller(ctx context.Context) (Account, error) {
 		return Account{}, errSuspended
 	}
 	err = readAnywhere(s.store)(ctx, func(ctx context.Context, db AccountTables) error {
-		seq, err := lastRevocationOfAccount(ctx, db.Revocations, account.ID)
-		if err == nil && time.UnixMicro(seq).Unix() > contract.PrincipalOf(ctx).SignedInAt.Unix() {
-			return contract.ErrSignInNotRecent
-		}
-		return cmp.Or(err, s.sessions.requireRecentSignIn(ctx, account))
+		return s.sessions.requireRecentSignIn(ctx, db, account)
 	})
 	return account, err
 }

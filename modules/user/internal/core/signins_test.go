@@ -90,6 +90,13 @@ func TestSignInTokenWorksOnce(t *testing.T) {
 		Check: func(context.Context, core.Account) error { return wrongCode }})
 	require.ErrorIs(t, err, wrongCode)
 
+	holder, err := u.IdentifyDevice(t.Context(), user.IdentifyDeviceRequest{SignInToken: token})
+	require.NoError(t, err)
+	require.NotEmpty(t, holder.Name, "a rate limit counts the second step apart from strangers")
+	stranger, err := u.IdentifyDevice(t.Context(), user.IdentifyDeviceRequest{SignInToken: "forged"})
+	require.ErrorIs(t, err, core.ErrInvalidTicket)
+	require.Empty(t, stranger.Name)
+
 	session, err := u.secondStep("ada", token)
 	require.NoError(t, err, "a failed step leaves the token usable")
 	device, err := u.IdentifyDevice(t.Context(), user.IdentifyDeviceRequest{Email: "ada@example.com", DeviceToken: session.DeviceToken})
@@ -251,15 +258,36 @@ func TestPasswordIsNoRecentSignInBesideAFactor(t *testing.T) {
 	modulestest.Refused(t, err, status.PermissionDenied, "recent_sign_in_required")
 }
 
-func TestSignedOutThiefAddsNoFactor(t *testing.T) {
+func TestSignedOutThiefChangesNothing(t *testing.T) {
+	t.Parallel()
+	for name, change := range sensitiveChanges {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			u := signUp(t, openStore(t))
+			owner, thief := u.signIn("ada"), u.signIn("ada")
+			u.clock.pass(time.Second)
+			_, err := u.EndSessions(u.holding(owner), user.EndSessionsRequest{ID: "ada", Session: thief.SessionID})
+			require.NoError(t, err)
+			u.clock.pass(5 * time.Second) // gateways may still accept the token
+			modulestest.Refused(t, change(u.holding(thief), u), status.PermissionDenied, "recent_sign_in_required")
+			u.clock.pass(5 * time.Second)
+			require.NoError(t, change(u.holding(owner), u))
+		})
+	}
+}
+
+func TestSecondStepOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))
-	thief := u.holding(u.signIn("ada"))
-	u.clock.pass(time.Second)
-	_, err := u.SignOut(t.Context(), user.SignOutRequest{Email: "ada@example.com"})
+	u.addFirstFactor("ada")
+	u.Core = start(t, onFullDisk(u.store), u.clock, sessionSettings)
+	token := u.firstStep("ada", "second_factor_required")
+	require.NoError(t, u.SignIns.Record(t.Context(), func(context.Context) error { return nil }))
+	session, err := u.secondStep("ada", token)
 	require.NoError(t, err)
-	_, err = u.SignIns.ChangeFactors(thief, leaving("totp"))
-	modulestest.Refused(t, err, status.PermissionDenied, "recent_sign_in_required")
+	require.Equal(t, []string{"mfa"}, claimsOf(t, session).Methods)
+	_, err = u.secondStep("ada", token)
+	require.ErrorIs(t, err, core.ErrInvalidTicket)
 }
 
 func TestAccountWithoutAPassword(t *testing.T) {

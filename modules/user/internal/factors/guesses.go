@@ -25,7 +25,11 @@ const (
 // countGuess counts a code as wrong before it is compared, so that parallel guesses cannot exceed the limit. It fails while the account
 // has to wait.
 func (s *Service) countGuess(ctx context.Context, accountID string) error {
-	return s.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error {
+	return s.signIns.Record(ctx, func(ctx context.Context) error {
+		q, err := s.queries.Within(ctx)
+		if err != nil {
+			return err
+		}
 		row, err := q.Guesses(ctx, accountID)
 		if err != nil && !errors.Is(err, sql.ErrNoRows) {
 			return err

@@ -136,7 +136,7 @@ func (s *Service) SignInWithPasskey(ctx context.Context, r user.SignInWithPasske
 	if err != nil {
 		return user.Session{}, err
 	}
-	in := core.SignIn{AccountID: stored.AccountID, Token: state.SignInToken, Client: r.Client, Replaces: r.ReplacesRefreshToken}
+	in := core.SignIn{AccountID: stored.AccountID, Token: state.SignInToken, Client: r.Client, Replaces: r.Replaces}
 	return s.openSession(ctx, in, func(ctx context.Context, q *db.Queries) error {
 		if err := s.tickets.Use(ctx, r.Ticket); err != nil {
 			return err

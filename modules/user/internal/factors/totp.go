@@ -38,7 +38,7 @@ func (s *Service) SignInWithCode(ctx context.Context, r user.SignInWithCodeReque
 			return user.Session{}, err
 		}
 	}
-	return s.openSession(ctx, core.SignIn{AccountID: a.ID, Token: r.SignInToken, Client: r.Client, Replaces: r.ReplacesRefreshToken}, p)
+	return s.openSession(ctx, core.SignIn{AccountID: a.ID, Token: r.SignInToken, Client: r.Client, Replaces: r.Replaces}, p)
 }
 
 // checkTOTP compares a code with those of the account's authenticator apps, and returns the proof that uses it up.

@@ -182,6 +182,6 @@ func (s *Service) requireTrust(ctx context.Context, f flow, accountID string) er
 	if err != nil || isTrusted {
 		return err
 	}
-	return status.New(status.PermissionDenied, "site_not_trusted", "a provider works here only for accounts that belong to this site's organisation alone").
+	return status.New(status.PermissionDenied, "site_not_trusted", "this cannot be done with a provider on a customer's own domain").
 		With(status.DetailHint, "sign in at "+s.mainOrigin())
 }

@@ -38,7 +38,8 @@ func (s *Service) LinkIdentity(ctx context.Context, proof user.ProviderProof) (u
 	if _, err := s.ownerOf(ctx, f); err != nil { // before the exchange, so that the code is still good after a new sign-in
 		return user.Identity{}, err
 	}
-	if err := s.requireTrust(ctx, f, f.AccountID); err != nil {
+	// The identity may be a stranger's, whom the site's owner has sent to the provider. So the site must be trusted with anybody.
+	if err := s.requireTrust(ctx, f, ""); err != nil {
 		return user.Identity{}, err
 	}
 	person, err := s.identify(ctx, f, response)

@@ -227,7 +227,7 @@ func testForeignDomains(t *testing.T, b browser) {
 	require.Equal(t, north.User, foreign.session("north@example.com").UserID)
 	// The site on which a flow began decides, not the one on which it is finished.
 	b.finishSignIn(foreign.prove("south@example.com", false)).Problem(t, http.StatusForbidden, "site_not_trusted")
-	b.with(south.Token).finishLink(foreign.with(south.Token).prove("south", true)).Problem(t, http.StatusForbidden, "site_not_trusted")
+	b.with(north.Token).finishLink(foreign.with(north.Token).prove("victim", true)).Problem(t, http.StatusForbidden, "site_not_trusted")
 	foreign.signIn("newcomer@example.com").Problem(t, http.StatusForbidden, "site_not_trusted")
 	b.at("https://south.shop.example.com").session("newcomer@example.com")
 	b.node.Join(t, south.Org, "north@example.com")

@@ -90,7 +90,7 @@ func (s *Service) provider(name string) (*idp.Client, error) {
 }
 
 func (s *Service) redirectURI(p *idp.Client) string {
-	return s.mainOrigin() + "/sessions/providers/" + p.Name() + "/callback"
+	return s.mainOrigin() + s.sites.PathPrefix() + "/sessions/providers/" + p.Name() + "/callback"
 }
 
 func (s *Service) mainOrigin() string {

@@ -44,7 +44,7 @@ func (s *Service) SignInWithProvider(ctx context.Context, r user.ProviderSignInR
 		}
 	}
 	return s.signIns.Open(ctx, core.SignIn{
-		AccountID: accountID, Client: r.Client, Replaces: r.ReplacedToken,
+		AccountID: accountID, Client: r.Client, Replaces: r.Replaces,
 		Check: func(ctx context.Context, a core.Account) error { return s.requireStillLinked(ctx, a, person) },
 	})
 }
@@ -52,7 +52,11 @@ func (s *Service) SignInWithProvider(ctx context.Context, r user.ProviderSignInR
 // recordUse uses up a ticket, and stores what the provider now says about a known identity. It returns the identity's account, or "".
 // This is a transaction of its own, because a sign-in that goes on with a second factor stores nothing.
 func (s *Service) recordUse(ctx context.Context, ticket, provider string, person idp.User) (accountID string, err error) {
-	err = s.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error {
+	err = s.signIns.Record(ctx, func(ctx context.Context) error {
+		q, err := s.queries.Within(ctx)
+		if err != nil {
+			return err
+		}
 		if err := s.tickets.Use(ctx, ticket); err != nil {
 			return err
 		}

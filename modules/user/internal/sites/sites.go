@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -46,6 +47,7 @@ type Sites struct {
 	public, mail  origin
 	configured    []origin
 	passkeyDomain string
+	pathPrefix    string
 	localURL      func() string
 	hosts         org.Hosts
 }
@@ -54,6 +56,9 @@ type Sites struct {
 func New(settings Settings, hosts org.Hosts) *Sites {
 	s := &Sites{public: originOf(settings.URL), mail: originOf(settings.MailURL), localURL: settings.LocalURL, hosts: hosts}
 	s.passkeyDomain = cmp.Or(settings.PasskeyDomain, s.public.name)
+	if mailURL, err := url.Parse(settings.MailURL); err == nil {
+		s.pathPrefix = strings.TrimRight(mailURL.EscapedPath(), "/")
+	}
 	for _, address := range slices.Concat([]string{settings.URL}, settings.Origins) {
 		if o := originOf(address); o != (origin{}) && !slices.Contains(s.configured, o) {
 			s.configured = append(s.configured, o)
@@ -70,6 +75,9 @@ func (s *Sites) Main() (Site, bool) {
 	}
 	return s.siteAt(main), true
 }
+
+// PathPrefix returns the path of user.mail.url without a final slash. A proxy serves holon below that path, on every site.
+func (s *Sites) PathPrefix() string { return s.pathPrefix }
 
 // Origins returns the origins of user.url and user.origins.
 func (s *Sites) Origins() []string {

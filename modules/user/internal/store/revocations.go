@@ -21,6 +21,14 @@ func (r revocationRows) LastSeq(ctx context.Context) (int64, error) {
 	return seq, err
 }
 
+func (r revocationRows) LastSeqForUser(ctx context.Context, userID string) (int64, error) {
+	seq, err := r.q.LastRevocationForUser(ctx, userID)
+	if errors.Is(err, sql.ErrNoRows) {
+		return 0, nil
+	}
+	return seq, err
+}
+
 func (r revocationRows) LastForSession(ctx context.Context, userID, session string) (user.Revocation, error) {
 	row, err := r.q.LastRevocationOf(ctx, db.LastRevocationOfParams{UserID: userID, SessionID: session})
 	return revocationFromRow(row), translateNoRowsError(err)

@@ -39,6 +39,7 @@ export function messageFor(error) {
     return { text: 'That did not work. Load the page again.' }
   }
   if (error.code in messagesByCode) return messagesByCode[error.code]
+  if (error.code === 'site_not_trusted') return { text: `That does not work at this address. Use a password, or ${error.body.hint}.` }
   const when = describeWait(error.retryAfterSeconds)
   if (error.code === 'too_many_mails') {
     return { text: `No mail was sent, because too many were requested. Use the link in the newest mail, or try again ${when}.` }

@@ -34,6 +34,10 @@ async function finishWithProvider(result) {
   try {
     await signInWith(`/sessions/providers/${encodeURIComponent(result.get('provider') ?? '')}`, proof)
   } catch (error) {
+    if (hasCode(error, 'email_not_verified')) {
+      keepReturnAddressForMail()
+      byID('to-new-link').hidden = false
+    }
     if (!hasCode(error, 'email_taken')) throw error
     throw new Refusal('Your address has an account already. Sign in to it as before, and then link the provider on its security page.')
   }

@@ -69,6 +69,9 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.lastRevocationStmt, err = db.PrepareContext(ctx, lastRevocation); err != nil {
 		return nil, fmt.Errorf("error preparing query LastRevocation: %w", err)
 	}
+	if q.lastRevocationForUserStmt, err = db.PrepareContext(ctx, lastRevocationForUser); err != nil {
+		return nil, fmt.Errorf("error preparing query LastRevocationForUser: %w", err)
+	}
 	if q.lastRevocationOfStmt, err = db.PrepareContext(ctx, lastRevocationOf); err != nil {
 		return nil, fmt.Errorf("error preparing query LastRevocationOf: %w", err)
 	}
@@ -240,6 +243,11 @@ func (q *Queries) Close() error {
 	if q.lastRevocationStmt != nil {
 		if cerr := q.lastRevocationStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing lastRevocationStmt: %w", cerr)
+		}
+	}
+	if q.lastRevocationForUserStmt != nil {
+		if cerr := q.lastRevocationForUserStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing lastRevocationForUserStmt: %w", cerr)
 		}
 	}
 	if q.lastRevocationOfStmt != nil {
@@ -451,6 +459,7 @@ type Queries struct {
 	insertRevocationStmt      *sql.Stmt
 	insertUsedTicketStmt      *sql.Stmt
 	lastRevocationStmt        *sql.Stmt
+	lastRevocationForUserStmt *sql.Stmt
 	lastRevocationOfStmt      *sql.Stmt
 	orderSumsStmt             *sql.Stmt
 	putAttemptExpiryStmt      *sql.Stmt
@@ -503,6 +512,7 @@ func (q *Queries) WithTx(tx *sql.Tx) *Queries {
 		insertRevocationStmt:      q.insertRevocationStmt,
 		insertUsedTicketStmt:      q.insertUsedTicketStmt,
 		lastRevocationStmt:        q.lastRevocationStmt,
+		lastRevocationForUserStmt: q.lastRevocationForUserStmt,
 		lastRevocationOfStmt:      q.lastRevocationOfStmt,
 		orderSumsStmt:             q.orderSumsStmt,
 		putAttemptExpiryStmt:      q.putAttemptExpiryStmt,

@@ -45,6 +45,17 @@ func (q *Queries) LastRevocation(ctx context.Context) (int64, error) {
 	return seq, err
 }
 
+const lastRevocationForUser = `-- name: LastRevocationForUser :one
+SELECT seq FROM revocations WHERE user_id = $1 OR user_id = '' ORDER BY seq DESC LIMIT 1
+`
+
+func (q *Queries) LastRevocationForUser(ctx context.Context, userID string) (int64, error) {
+	row := q.queryRow(ctx, q.lastRevocationForUserStmt, lastRevocationForUser, userID)
+	var seq int64
+	err := row.Scan(&seq)
+	return seq, err
+}
+
 const lastRevocationOf = `-- name: LastRevocationOf :one
 SELECT seq, user_id, session_id, except_session, role, token_until FROM revocations WHERE user_id = $1 AND session_id = $2 AND role = '' ORDER BY seq DESC LIMIT 1
 `

@@ -12,3 +12,6 @@ INSERT INTO revocations (seq, user_id, session_id, except_session, role, token_u
 
 -- name: RemoveOldRevocations :exec
 DELETE FROM revocations WHERE seq IN (SELECT r.seq FROM revocations r WHERE r.token_until < $1 ORDER BY r.token_until LIMIT 100);
+
+-- name: LastRevocationForUser :one
+SELECT seq FROM revocations WHERE user_id = $1 OR user_id = '' ORDER BY seq DESC LIMIT 1;
