@@ -85,9 +85,10 @@ func TestAllowKeepsTheUser(t *testing.T) {
 	}, "last")
 	modulestest.Each(t, []modules.Module{last.Allow(who, "middle"), middle.Grant(pass, "first")}, func(t *testing.T, n *modulestest.Node) {
 		byGateway := modulestest.Client[principalClient](n, "middle", contract.Gateway)
-		got, err := byGateway(modulestest.As(t, "ada", "editor"), ping{})
+		ada := modulestest.As(t, "ada", "editor")
+		got, err := byGateway(ada, ping{})
 		require.NoError(t, err)
-		require.Equal(t, contract.Principal{Subject: "ada", Roles: []string{"editor"}}, got)
+		require.Equal(t, contract.Principal{Subject: "ada", Roles: []string{"editor"}, SignedInAt: contract.PrincipalOf(ada).SignedInAt}, got)
 
 		got, err = byGateway(t.Context(), ping{})
 		require.NoError(t, err)

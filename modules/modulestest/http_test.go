@@ -81,7 +81,8 @@ func TestSignUpAsNeedsNoRoutesAndNoOpenSignUp(t *testing.T) {
 	modulestest.Each(t, list, func(t *testing.T, n *modulestest.Node) {
 		for email, roles := range map[string][]string{"ada@example.com": {"editor", "admin"}, "bob@example.com": {"agent"}} {
 			id, token := n.SignUpAs(t, email, roles...)
-			got := n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/principal", Token: token}).OK(t, http.StatusOK, "subject", "roles")
+			got := n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/principal", Token: token}).
+				OK(t, http.StatusOK, "subject", "roles", "signed_in_at")
 			require.Equal(t, id, got["subject"])
 			require.ElementsMatch(t, roles, got["roles"])
 		}

@@ -14,6 +14,7 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links"
+	"holon/modules/user/internal/sites"
 	"holon/modules/user/internal/store"
 )
 
@@ -39,7 +40,7 @@ func TestWhoSendsMail(t *testing.T) {
 	const underDev, underRun = true, false
 	on := func(inDevelopment bool, s MailSettings, sender user.Sender) (*links.Worker, error) {
 		d := workerParams{Core: &core.Core{}, Settings: &Settings{Mail: s}, Node: modules.Node{Ports: new(kernel.Ports)}, Sender: sender,
-			Client: &mailer.Client{InDevelopment: inDevelopment}}
+			Client: &mailer.Client{InDevelopment: inDevelopment}, Sites: sites.New(sites.Settings{MailURL: s.URL}, nil)}
 		if sender != nil {
 			d.Options.Sender = func() user.Sender { return sender }
 		}
