@@ -19,7 +19,7 @@ func TestProviderSettingsAreChecked(t *testing.T) {
 		"remove one of the two":            {Providers: []ProviderSettings{google}, ProviderSecrets: []string{"google=hush"}},
 		"NAME=SECRET":                      {ProviderSecrets: []string{"hush"}},
 		"second secret":                    {ProviderSecrets: []string{"google=hush", "google=hush"}},
-		"or a path such as":                   {ProviderPage: "login"},
+		"or a path such as":                {ProviderPage: "login"},
 	} {
 		err := s.validateProviders()
 		require.ErrorContains(t, err, want)

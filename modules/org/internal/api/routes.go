@@ -39,7 +39,8 @@ func addOrgRoutes(a *web.API, s org.Service, d *directory.Directory) {
 		About:  "To change require_second_factor, you must have signed in with a second factor.",
 		Tenant: org.InPath(org.Admin)}, changingAccess(d, s.Update))
 	web.Bind(a, web.Route{Method: http.MethodDelete, Path: "/orgs/{org}", ID: "delete-org", Summary: "Delete an organisation",
-		About:  "Ends all access, and begins to erase the organisation's data in every module. That cannot be undone, and needs a recent sign-in.",
+		About: "Ends all access, and begins to erase the organisation's data in every module. That cannot be undone. " +
+			"It needs a recent sign-in.",
 		Tenant: org.InPath(org.Owner), Status: http.StatusAccepted, Codes: conflict}, changingAccess(d, s.Delete))
 	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orgs/{org}/erasure", ID: "get-org-erasure", Summary: "Follow an erasure",
 		About: "For the person who has deleted the organisation, for 30 days.", Codes: notFound}, s.GetErasure)

@@ -72,7 +72,8 @@ var waysToSession = map[string]wayToSession{
 			Problem(x.t, http.StatusUnauthorized, "wrong_code")
 	}},
 	"user.sign_in_with_passkey": {"sign-in-with-passkey", func(x thief) {
-		challenge := x.post("/sessions/passkey/challenge", "", object{"sign_in_token": x.signInToken()}).OK(x.t, http.StatusOK, "ticket", "options")
+		challenge := x.post("/sessions/passkey/challenge", "", object{"sign_in_token": x.signInToken()}).
+			OK(x.t, http.StatusOK, "ticket", "options")
 		x.post("/sessions/passkey", "", object{"ticket": challenge["ticket"], "credential": x.ownPasskey(challenge["options"])}).
 			Problem(x.t, http.StatusUnauthorized, "wrong_passkey")
 	}},

@@ -20,7 +20,8 @@ import (
 func (u sessionFixture) holding(s user.Session) context.Context {
 	claims := claimsOf(u.t, s)
 	return contract.WithPrincipal(u.t.Context(), contract.Principal{
-		Subject: claims.Subject, Roles: claims.Roles, SignedInAt: claims.SignedInAt.Time, HasSecondFactor: slices.Contains(claims.Methods, "mfa"),
+		Subject: claims.Subject, Roles: claims.Roles, SignedInAt: claims.SignedInAt.Time,
+		HasSecondFactor: slices.Contains(claims.Methods, "mfa"),
 	})
 }
 

@@ -200,7 +200,8 @@ func (w *Worker) beginSendAttempt(ctx context.Context, q *db.Queries, row db.Mai
 	if err != nil {
 		return nil, err
 	}
-	next := &sendAttempt{row: row, account: a.Profile(), mail: user.Mail{Kind: user.MailKind(row.Kind), To: row.Address, UserID: a.ID, Name: a.Name}}
+	next := &sendAttempt{row: row, account: a.Profile()}
+	next.mail = user.Mail{Kind: user.MailKind(row.Kind), To: row.Address, UserID: a.ID, Name: a.Name}
 	next.mail.QueuedAt = time.UnixMicro(row.QueuedAt).UTC()
 	switch next.mail.Kind {
 	case user.MailReset:
