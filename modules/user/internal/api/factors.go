@@ -144,7 +144,7 @@ func requireEitherToken(ctx context.Context, signInToken string) error {
 	if signInToken != "" || contract.PrincipalOf(ctx).Subject != "" {
 		return nil
 	}
-	return status.New(status.Unauthenticated, "", "the request has neither a valid access token nor a sign_in_token").
+	return status.New(status.Unauthenticated, "", "the request has neither a valid access token, nor a sign_in_token in its body").
 		With(status.DetailHint, "sign in first").WithCause(web.ErrNoToken)
 }
 

@@ -172,6 +172,9 @@ func (s *SignIns) ResetFactors(ctx context.Context, email string, remove func(co
 		if account, err = db.Accounts.ByEmail(ctx, email); err != nil {
 			return err
 		}
+		if !account.HasSecondFactor() { // nothing changes, so the owner gets no notice
+			return nil
+		}
 		if err := remove(ctx, account); err != nil {
 			return err
 		}

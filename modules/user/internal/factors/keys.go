@@ -20,7 +20,7 @@ const minKeyLength = 32
 const KeyHint = "set user.factor_keys to the output of `openssl rand -hex 32`, the same on all nodes that run user"
 
 // DevelopmentKey takes the place of the setting in development and in tests. It protects nothing.
-const DevelopmentKey = "holon-development-key-that-everybody-knows"
+const DevelopmentKey = "00000000000000000000000000000000"
 
 var (
 	errNoKey = status.New(status.Conflict, "totp_not_available", "this service is not set up for time-based codes").
@@ -47,8 +47,8 @@ type encryptedSecret struct {
 func ParseKeys(items ...string) (Keys, error) {
 	var keys Keys
 	for i, text := range strings.Fields(strings.Join(items, " ")) {
-		if len(text) < minKeyLength {
-			return nil, fmt.Errorf("key %d has fewer than %d characters: make one with `openssl rand -hex 32`", i+1, minKeyLength)
+		if _, err := hex.DecodeString(text); err != nil || len(text) < minKeyLength { // a phrase or a file's path could be guessed
+			return nil, fmt.Errorf("key %d is not %d or more hexadecimal digits: make one with `openssl rand -hex 32`", i+1, minKeyLength)
 		}
 		k, err := deriveKey(text)
 		if err != nil {

@@ -16,10 +16,12 @@ import (
 	"holon/modules/user/internal/factors"
 )
 
-func TestShortKeyIsRefused(t *testing.T) {
+func TestGuessableKeyIsRefused(t *testing.T) {
 	t.Parallel()
-	_, err := factors.ParseKeys(oldKey, "hunter2")
-	require.EqualError(t, err, "key 2 has fewer than 32 characters: make one with `openssl rand -hex 32`")
+	_, err := factors.ParseKeys("/run/secrets/shop-production/factor-keys")
+	require.ErrorContains(t, err, "hexadecimal")
+	_, err = factors.ParseKeys(oldKey, "hunter2")
+	require.EqualError(t, err, "key 2 is not 32 or more hexadecimal digits: make one with `openssl rand -hex 32`")
 }
 
 func TestKeyRotation(t *testing.T) {
@@ -105,7 +107,7 @@ func TestDatabaseRevealsNoSecret(t *testing.T) {
 	file, err := os.ReadFile(filepath.Join(r.dir, "user.db"))
 	require.NoError(t, err)
 	text := string(readable) + string(file)
-	require.True(t, strings.Contains(string(file), reply.Factor.ID))
+	require.Contains(t, string(file), reply.Factor.ID)
 
 	raw, err := base32.StdEncoding.DecodeString(challenge.Secret)
 	require.NoError(t, err)
@@ -114,6 +116,6 @@ func TestDatabaseRevealsNoSecret(t *testing.T) {
 		oldKey, challenge.Secret, string(raw), base64.StdEncoding.EncodeToString([]byte(challenge.Secret[:30])),
 		code, strings.ReplaceAll(code, "-", ""),
 	} {
-		require.False(t, strings.Contains(text, secret), "%q", secret)
+		require.NotContains(t, text, secret)
 	}
 }

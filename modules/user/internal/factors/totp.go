@@ -25,11 +25,17 @@ const (
 var errWrongCode = status.New(status.Unauthenticated, "wrong_code", "the code is wrong, or has been used").
 	With(status.DetailHint, "enter the next code that the authenticator app shows, or an unused recovery code")
 
+var errNothingToCheck = status.New(status.Unauthenticated, "wrong_code", "the account has no second factor yet").
+	With(status.DetailHint, "set one up: put the sign_in_token into the body of POST /users/me/factors/challenge")
+
 // SignInWithCode completes a sign-in with a time-based code or a recovery code.
 func (s *Service) SignInWithCode(ctx context.Context, r user.SignInWithCodeRequest) (user.Session, error) {
 	a, err := s.signIns.Pending(ctx, r.SignInToken)
 	if err != nil {
 		return user.Session{}, err
+	}
+	if !a.HasSecondFactor() {
+		return user.Session{}, errNothingToCheck
 	}
 	code := withoutSeparators(r.Code)
 	p := recoveryCodeProof(a.ID, code)
@@ -99,7 +105,7 @@ func findStep(secret, code string, now time.Time) (step int64, ok bool) {
 }
 
 func withoutSeparators(code string) string {
-	return strings.Join(strings.FieldsFunc(code, func(r rune) bool { return unicode.IsSpace(r) || r == '-' }), "")
+	return strings.Join(strings.FieldsFunc(code, func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Pd, r) }), "")
 }
 
 // beginTOTP makes a secret, and adds it to the setup in encrypted form.

@@ -56,7 +56,7 @@ func New(p Params) *Service {
 func (s *Service) Start(context.Context) error {
 	for _, p := range s.providers {
 		if !p.HasSecret() {
-			return fmt.Errorf("the provider %s has no client secret: add %[1]s=SECRET to user.provider_secrets, "+
+			return fmt.Errorf("the provider %s has no client secret: add exactly %[1]s=SECRET to user.provider_secrets, "+
 				"which the variable HOLON_USER_PROVIDER_SECRETS can set", p.Name())
 		}
 		if _, ok := s.sites.Main(); !ok {

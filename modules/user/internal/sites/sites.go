@@ -95,23 +95,34 @@ func (s *Sites) Find(ctx context.Context, host string) (Site, error) {
 	}
 	name, port, ok := splitHost(host)
 	if !ok {
-		return Site{}, ErrUnknownSite
+		return Site{}, s.unknownSiteError()
 	}
 	if o, ok := s.findOwn(name, port); ok {
 		return s.siteAt(o), nil
 	}
 	base := cmp.Or(s.public, s.mail, s.local())
 	if base == (origin{}) {
-		return Site{}, ErrUnknownSite
+		return Site{}, s.unknownSiteError()
 	}
 	info, err := s.findHost(ctx, name, "")
 	if err != nil {
 		return Site{}, err
 	}
 	if !info.IsRegistered {
-		return Site{}, ErrUnknownSite
+		return Site{}, s.unknownSiteError()
 	}
 	return s.siteAt(newOrigin(base.scheme, name, base.port)), nil
+}
+
+// unknownSiteError returns ErrUnknownSite in words that name the main site, if there is one.
+func (s *Sites) unknownSiteError() error {
+	main, ok := s.Main()
+	if !ok {
+		return ErrUnknownSite
+	}
+	named := *ErrUnknownSite
+	named.Message = "this works only at the site's own addresses, such as " + main.Origin
+	return &named
 }
 
 // Trusts reports whether a site may get a secret of an account, such as a reset link. A customer may control the DNS of their

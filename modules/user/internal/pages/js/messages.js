@@ -24,7 +24,6 @@ const messagesByCode = {
   sign_in_expired: { text: 'That took too long. Begin again.' },
   factor_key_missing: { text: 'This site cannot check the codes of your app at the moment. Use a recovery code.' },
   provider_unavailable: { text: 'This provider does not work at the moment. Try again later.' },
-  unknown_site: { text: 'That does not work at this address of the site.' },
   mail_not_set_up: { text: 'This site cannot send mail.' },
 }
 

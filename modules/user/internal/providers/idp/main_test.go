@@ -83,21 +83,27 @@ func respond(status int, body any) http.HandlerFunc {
 	}
 }
 
+// expect fails the test from a handler, unless a request has the wanted value.
+func (m *mock) expect(want, got string) {
+	if got != want {
+		m.t.Errorf("the request has %q instead of %q", got, want)
+	}
+}
+
 // withToken is like respond, but requires the access token.
 func (m *mock) withToken(body any) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		require.Equal(m.t, "Bearer "+accessToken, r.Header.Get("Authorization"))
+		m.expect("Bearer "+accessToken, r.Header.Get("Authorization"))
 		respond(http.StatusOK, body)(w, r)
 	}
 }
 
 func (m *mock) serveToken(w http.ResponseWriter, r *http.Request) {
-	require.Equal(m.t, code, r.PostFormValue("code"))
-	require.Equal(m.t, m.query.Get("code_challenge"), oauth2.S256ChallengeFromVerifier(r.PostFormValue("code_verifier")))
+	m.expect(code, r.PostFormValue("code"))
+	m.expect(m.query.Get("code_challenge"), oauth2.S256ChallengeFromVerifier(r.PostFormValue("code_verifier")))
 	claims := object{"nonce": m.query.Get("nonce")}
 	maps.Copy(claims, m.claims)
-	payload, err := json.Marshal(claims)
-	require.NoError(m.t, err)
+	payload, _ := json.Marshal(claims) // the tests have only plain values
 	idToken := oidctest.SignIDToken(m.signingKey, "key", oidc.EdDSA, string(payload))
 	respond(http.StatusOK, object{"access_token": accessToken, "token_type": "bearer", "id_token": idToken})(w, r)
 }

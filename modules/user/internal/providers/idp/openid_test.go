@@ -93,7 +93,7 @@ func TestErrorsQuoteNoSecret(t *testing.T) {
 
 	m.discovery["token_endpoint_auth_methods_supported"] = []string{"client_secret_post"}
 	m.handlers[issuer+"/token"] = func(w http.ResponseWriter, r *http.Request) {
-		require.NoError(t, r.ParseForm())
+		m.expect(code, r.PostFormValue("code"))
 		respond(http.StatusBadRequest, object{"error": "invalid_grant", "error_description": r.PostForm.Encode()})(w, r)
 	}
 	_, err = m.signIn(m.client(standard))
