@@ -246,6 +246,7 @@ func (c *apiChecker) checkModuleResponses(promote func(email string)) testAccoun
 	send(409, "POST", "/users", "", sampleBodies["register"])
 	send(401, "POST", "/sessions", "", `{"email":"ada@example.com","password":"wrong"}`)
 	send(200, "GET", "/.well-known/jwks.json", "", "")
+	send(200, "GET", "/sessions/options", "", "")
 	send(200, "GET", "/health", "", "")
 	send(200, "GET", "/registry/services", p.admin, "")
 	send(200, "GET", "/registry/services/user", p.admin, "")

@@ -37,7 +37,7 @@ func TestProviderNeedsASecretAndAPublicAddress(t *testing.T) {
 		return newProviders(&s, modules.Node{}, db, c.SignIns, c.Tickets, newSites(&s, modules.Node{}, nil), log).Start(t.Context())
 	}
 	s := Settings{Providers: []ProviderSettings{{Preset: "github", ClientID: "shop"}}}
-	require.ErrorContains(t, start(s), "add github=SECRET to user.provider_secrets")
+	require.ErrorContains(t, start(s), "add exactly github=SECRET to user.provider_secrets")
 	s.ProviderSecrets = []string{"github=hush"}
 	require.ErrorContains(t, start(s), "set user.url")
 	s.URL = "https://shop.example.com"
