@@ -139,7 +139,7 @@ func (r *jobRoll) steerJobs() {
 	require.Contains(t, r.awaitState("permanent", "parked").Reason, "no such address")
 	r.requireAttempts("permanent", 1)
 	require.Contains(t, r.awaitState("canceled", "parked").Reason, "fetch: context canceled")
-	// Failures are saved in batches. So if the deliveries move to the node that has just joined, it may repeat the latest numbers.
+	// While the deliveries move to the node that has just joined, both nodes may deliver for a moment, and so repeat a number.
 	key := r.keyOf("canceled")
 	require.Equal(t, []string{key + "/1", key + "/2", key + "/3"}, slices.Compact(slices.Sorted(slices.Values(r.callsOf(key)))))
 	require.WithinDuration(t, time.Now().Add(time.Hour), r.awaitState("snooze", "retrying").Due, time.Minute)
