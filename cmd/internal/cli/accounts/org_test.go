@@ -56,6 +56,7 @@ func send(t *testing.T, method, url, token, body string) (reply map[string]any) 
 	r, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
 	require.NoError(t, err)
 	r.Header.Set("Content-Type", "application/json")
+	r.Header.Set("Holon-Errors", "problem") // the program has its own format
 	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
