@@ -87,7 +87,7 @@ func lintOpenAPI(t *testing.T, document []byte) []string {
 			refuses := false
 			for code, answer := range op.Responses {
 				refuses = refuses || code[0] == '4'
-				f.expect(code == "204" || code[0] == '3' || len(answer.Content) > 0, "%s does not say what %s has", name, code)
+				f.expect(code == "204" || code == "303" || code == "304" || len(answer.Content) > 0, "%s does not say what %s has", name, code)
 			}
 			f.expect(refuses, "%s has no answer 4xx", name)
 		}

@@ -125,7 +125,12 @@ func (r *jobRoll) requireAttempts(kind string, numbers ...int) {
 	for _, n := range numbers {
 		want = append(want, fmt.Sprint(r.keyOf(kind), "/", n))
 	}
-	require.Equal(r.t, want, r.callsOf(r.keyOf(kind)))
+	calls := r.callsOf(r.keyOf(kind))
+	if kind == "canceled" && slices.Contains(r.args, "--database") {
+		// While retries move to the replica that has just joined, both may deliver for a moment, and so repeat a number.
+		calls = slices.Compact(slices.Sorted(slices.Values(calls)))
+	}
+	require.Equal(r.t, want, calls)
 }
 
 // steerJobs leaves a job that is paused, a timer, and jobs that are parked for each of three reasons.
@@ -139,9 +144,7 @@ func (r *jobRoll) steerJobs() {
 	require.Contains(t, r.awaitState("permanent", "parked").Reason, "no such address")
 	r.requireAttempts("permanent", 1)
 	require.Contains(t, r.awaitState("canceled", "parked").Reason, "fetch: context canceled")
-	// While the deliveries move to the node that has just joined, both nodes may deliver for a moment, and so repeat a number.
-	key := r.keyOf("canceled")
-	require.Equal(t, []string{key + "/1", key + "/2", key + "/3"}, slices.Compact(slices.Sorted(slices.Values(r.callsOf(key)))))
+	r.requireAttempts("canceled", 1, 2, 3)
 	require.WithinDuration(t, time.Now().Add(time.Hour), r.awaitState("snooze", "retrying").Due, time.Minute)
 
 	r.awaitCalls(r.keyOf("hang"), 1)
