@@ -3,9 +3,6 @@ package browser
 import (
 	"fmt"
 	"net/url"
-	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -48,7 +45,7 @@ func TestAccountPages(t *testing.T) {
 		b.awaitText("#resend:not([hidden])", "Send the link again")
 		b.requireReadable("account-unverified")
 
-		b.visit(awaitMailedLink(t, n.Dir, "verification"))
+		b.visit(awaitMailedLink(t, n.Dir, "verification", 0))
 		b.clickSelector("#use-link button")
 		b.awaitStep("Your address is verified.", "Sign in")
 		b.press(kb.Enter)
@@ -60,7 +57,7 @@ func TestAccountPages(t *testing.T) {
 		b.awaitText("[role=status]", "a link is on its way")
 		b.requireReadable("account-forgot-password")
 
-		b.visit(awaitMailedLink(t, n.Dir, "reset"))
+		b.visit(awaitMailedLink(t, n.Dir, "reset", 0))
 		b.awaitStep("", "password")
 		b.press("password" + kb.Enter)
 		b.awaitFieldError("password", "common")
@@ -188,17 +185,4 @@ func (b *tab) awaitFieldError(name, text string) {
 func (b *tab) awaitAddress(address string) {
 	b.t.Helper()
 	b.awaitTrue("address => location.href === address", address)
-}
-
-// awaitMailedLink returns the link in the first mail of a kind.
-func awaitMailedLink(t *testing.T, dataDir, kind string) string {
-	t.Helper()
-	var files []string
-	require.Eventually(t, func() bool {
-		files, _ = filepath.Glob(filepath.Join(dataDir, "mail", "*-"+kind+".eml")) // fails only for a malformed pattern
-		return len(files) > 0
-	}, pageTimeout, pollInterval)
-	mail, err := os.ReadFile(files[0])
-	require.NoError(t, err)
-	return string(regexp.MustCompile(`http\S+#token=\S+`).Find(mail))
 }

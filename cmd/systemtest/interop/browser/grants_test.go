@@ -5,8 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"io"
-	"mime/quotedprintable"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -141,11 +139,7 @@ func inviteReviewer(t *testing.T, owner *tab, site, dataDir string) *tab {
 	t.Helper()
 	owner.fillForm("#invite", "email", "rita@example.com", "role", "reviewer")
 	owner.clickSelector("#invite button")
-	_, body, _ := strings.Cut(awaitMail(t, dataDir, `Subject: Invitation to "South"`), "\r\n\r\n")
-	text, err := io.ReadAll(quotedprintable.NewReader(strings.NewReader(body)))
-	require.NoError(t, err)
-	_, link, _ := strings.Cut(string(text), grantsPublicURL)
-	rita := openGrants(t, site+strings.Fields(link)[0])
+	rita := openGrants(t, strings.Replace(awaitMailedLink(t, dataDir, "org", 0), grantsPublicURL, site, 1))
 	rita.awaitText("h1", "Join South")
 	rita.clickSelector("a#sign-up")
 	rita.signUp("Rita", "rita@example.com")

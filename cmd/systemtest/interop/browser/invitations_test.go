@@ -1,9 +1,6 @@
 package browser
 
 import (
-	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -76,6 +73,35 @@ func TestInvitationPage(t *testing.T) {
 	}
 }
 
+// TestInvitationInNewTab goes on with an invitation in the tab that the verification's link opens.
+func TestInvitationInNewTab(t *testing.T) {
+	testenv.Deep(t)
+	t.Parallel()
+	program := nodetest.Build(t, "cmd/systemtest/testdata/orgprogram")
+	program.Env = []string{"SESSION_COOKIE=session"}
+	s := startOrgSite(t, program)
+	_, link := s.invite(t, customerEmail)
+	s.node.Stop()
+	program.Env = append(program.Env, "HOLON_USER_MAIL_VERIFY=require")
+	n := program.StartWithoutWaiting(t, s.node.Dir)
+	n.AwaitReady()
+
+	first := newTab(t, 360, false, chromedp.WithNewBrowserContext())
+	first.visit(strings.Replace(link, s.node.URL, n.URL, 1))
+	first.clickSelector("a#sign-up")
+	first.signUp("Jörg", customerEmail)
+	first.awaitStep("Open the link that was mailed", "password")
+
+	second := newTab(t, 360, false, chromedp.WithExistingBrowserContext(chromedp.FromContext(first.ctx).BrowserContextID))
+	second.visit(awaitMailedLink(t, n.Dir, "verification", 0))
+	second.clickSelector("#use-link button")
+	second.awaitStep("Your address is verified.", "Sign in")
+	second.press(kb.Enter)
+	second.signIn(customerEmail, "correct horse")
+	second.clickSelector("#accept button")
+	second.awaitStep("You are a member now.", "Continue to "+orgName)
+}
+
 // orgSite is a node of orgprogram, with the token of a user who invites others.
 type orgSite struct {
 	node      *node
@@ -97,15 +123,9 @@ func (s *orgSite) invite(t *testing.T, email string) (id, link string) {
 	t.Helper()
 	id = s.node.post(t, "/orgs", s.token, `{"name":"`+orgName+`"}`)["id"].(string)
 	require.Contains(t, s.node.post(t, "/orgs/"+id+"/invitations", s.token, `{"email":"`+email+`"}`), "id")
-	var files []string
-	require.Eventually(t, func() bool {
-		files, _ = filepath.Glob(filepath.Join(s.node.Dir, "mail", "*-org.eml")) // fails only for a malformed pattern
-		return len(files) > s.mailsRead
-	}, pageTimeout, pollInterval)
-	text, err := os.ReadFile(files[s.mailsRead])
-	require.NoError(t, err)
+	link = awaitMailedLink(t, s.node.Dir, "org", s.mailsRead)
 	s.mailsRead++
-	return id, string(regexp.MustCompile(`http\S+#token=\S+`).Find(text))
+	return id, link
 }
 
 // requireNoSecretInRequests fails if the token of a link has been in the URL of a request.

@@ -168,15 +168,25 @@ func (s *linkSite) requestLink(b *tab, kind string) string {
 // awaitNewLink waits for the next mail of a kind, and returns its link with the site's address.
 func (s *linkSite) awaitNewLink(t testing.TB, kind string) string {
 	t.Helper()
+	_, page, _ := strings.Cut(awaitMailedLink(t, s.node.Dir, kind, s.mailsRead), "/users/")
+	s.mailsRead++
+	return s.url + "/shop/users/" + page
+}
+
+// awaitMailedLink returns the link in a mail of a kind. earlier is the number of such mails before it. A mail's file has no transfer
+// encoding, and decoding it as quoted-printable would change a token that begins with two hexadecimal digits.
+func awaitMailedLink(t testing.TB, dataDir, kind string, earlier int) string {
+	t.Helper()
 	var files []string
 	require.Eventually(t, func() bool {
-		files, _ = filepath.Glob(filepath.Join(s.node.Dir, "mail", "*-"+kind+".eml")) // fails only for a malformed pattern
-		return len(files) > s.mailsRead
+		files, _ = filepath.Glob(filepath.Join(dataDir, "mail", "*-"+kind+".eml")) // fails only for a malformed pattern
+		return len(files) > earlier
 	}, pageTimeout, pollInterval)
-	mail, err := os.ReadFile(files[s.mailsRead])
+	mail, err := os.ReadFile(files[earlier])
 	require.NoError(t, err)
-	s.mailsRead++
-	return s.url + "/shop" + string(regexp.MustCompile(`/users/\S+#token=\S+`).Find(mail))
+	link := regexp.MustCompile(`http\S+#token=\S+`).Find(mail)
+	require.NotEmpty(t, link, "%s", mail)
+	return string(link)
 }
 
 // visit loads an address as a new page, even if it differs from the current address only in its fragment.
