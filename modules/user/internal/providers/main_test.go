@@ -21,11 +21,15 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const mainSite = "https://shop.example.com"
 
+// pathPrefix is the path below which a proxy serves the gateway in one test.
+const pathPrefix = "/api"
+
 var identityFields = []string{"id", "provider", "email", "created_at"}
 
 // startProvider starts the real provider. The settings have it twice, under the names company and twin.
 func startProvider(t *testing.T) openidtest.Provider {
-	return openidtest.Start(t, mainSite+"/sessions/providers/company/callback", mainSite+"/sessions/providers/twin/callback")
+	return openidtest.Start(t, mainSite+"/sessions/providers/company/callback", mainSite+"/sessions/providers/twin/callback",
+		mainSite+pathPrefix+"/sessions/providers/company/callback")
 }
 
 func startNode(t *testing.T, mode modulestest.Mode, p openidtest.Provider, change func(*userfx.Settings), more ...modulestest.Option,

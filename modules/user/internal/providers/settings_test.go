@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -61,6 +62,16 @@ func TestSettings(t *testing.T) {
 		_, callback := b.at("https://shop.example.org").visit("ada@example.com", false)
 		page, _ := b.callBack(callback)
 		require.Equal(t, "https://shop.example.org/login", page)
+	})
+	t.Run("below a path", func(t *testing.T) {
+		testenv.Deep(t)
+		b := start(t, func(s *userfx.Settings) { s.Mail.URL = mainSite + pathPrefix })
+		ticket, callback := b.visit("ada@example.com", false)
+		path, isBelow := strings.CutPrefix(callback, mainSite+pathPrefix)
+		require.True(t, isBelow, callback)
+		page, response := b.callBack(mainSite + path)
+		require.Equal(t, mainSite+pathPrefix+"/users/sign-in", page)
+		decode[session](t, b.finishSignIn(proof{ticket, response}), http.StatusCreated)
 	})
 	t.Run("broken providers", func(t *testing.T) {
 		down := httptest.NewServer(http.NotFoundHandler())
