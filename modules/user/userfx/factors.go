@@ -50,6 +50,9 @@ func (c factorCheck) Start(ctx context.Context) error {
 		return errors.New("user.require_second_factor is true, but nobody could set up a factor: " +
 			"for passkeys, set user.url to an address with https and a domain; for time-based codes, " + factors.KeyHint)
 	}
+	if err := c.factors.CheckPasskeyDomain(ctx); err != nil {
+		return err
+	}
 	return c.factors.LogKeyProblems(ctx)
 }
 

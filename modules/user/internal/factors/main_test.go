@@ -39,11 +39,15 @@ const (
 	step   = 30 * time.Second
 )
 
+var defaultSites = sites.Settings{URL: "https://example.com", Origins: []string{"https://app.example.com", "http://plain.test"}}
+
 // testEnv is a database with a fake clock and a fake org module. The accounts ada and bob exist.
 type testEnv struct {
-	t       *testing.T
-	server  *moduledb.Server // nil for SQLite
-	policy  core.AccountPolicy
+	t      *testing.T
+	server *moduledb.Server // nil for SQLite
+	policy core.AccountPolicy
+	// sites replaces defaultSites.
+	sites   *sites.Settings
 	elapsed atomic.Int64
 }
 
@@ -114,7 +118,7 @@ func (e *testEnv) open(dir, keySetting string) *replica {
 	require.NoError(t, err)
 	r.Service = factors.New(factors.Params{
 		DB: db, SignIns: r.core.SignIns, Tickets: r.core.Tickets, Keys: keys, Log: slog.New(slog.NewTextHandler(&r.log, nil)), Now: e.now,
-		Sites: sites.New(sites.Settings{URL: "https://example.com", Origins: []string{"https://app.example.com", "http://plain.test"}}, e),
+		Sites: sites.New(*cmp.Or(e.sites, &defaultSites), e),
 	})
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })

@@ -68,9 +68,11 @@ func (s *Service) confirmPasskey(ctx context.Context, state setup, response []by
 	if err != nil {
 		return nil, err
 	}
+	domain := state.Passkey.Site.PasskeyDomain
+	main, _ := s.sites.Main() // without a main site, no passkey is for it
 	return func(ctx context.Context, q *db.Queries) error {
 		added, err := q.AddPasskey(ctx, db.AddPasskeyParams{
-			FactorID: state.FactorID, CredentialID: c.ID, RpID: state.Passkey.Site.PasskeyDomain, PublicKey: c.PublicKey,
+			FactorID: state.FactorID, CredentialID: c.ID, RpID: domain, ForMainSite: domain == main.PasskeyDomain, PublicKey: c.PublicKey,
 			Transports: string(transports), Flags: int64(c.Flags.ProtocolValue()), SignCount: int64(c.Authenticator.SignCount),
 		})
 		if err == nil && added == 0 {

@@ -36,8 +36,11 @@ WHERE s.key_id <> $1 AND s.factor_id > $2 ORDER BY s.factor_id LIMIT $3;
 UPDATE totp_secrets SET key_id = $1, ciphertext = $2 WHERE factor_id = $3;
 
 -- name: AddPasskey :execrows
-INSERT INTO passkeys (factor_id, credential_id, rp_id, public_key, transports, flags, sign_count) VALUES ($1, $2, $3, $4, $5, $6, $7)
-ON CONFLICT (credential_id) DO NOTHING;
+INSERT INTO passkeys (factor_id, credential_id, rp_id, for_main_site, public_key, transports, flags, sign_count)
+VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT (credential_id) DO NOTHING;
+
+-- name: CountMainPasskeysByDomain :many
+SELECT rp_id, count(*) AS passkeys FROM passkeys WHERE for_main_site GROUP BY rp_id ORDER BY rp_id;
 
 -- name: PasskeysOf :many
 SELECT p.* FROM passkeys p JOIN factors f ON f.id = p.factor_id WHERE f.account_id = $1 AND p.rp_id = $2;

@@ -44,8 +44,9 @@ type Settings struct {
 
 // Sites finds the site of a request. Its methods with a context may call the org module, so call them outside a transaction.
 type Sites struct {
-	public, mail  origin
-	configured    []origin
+	public, mail origin
+	configured   []origin
+	// passkeyDomain is user.passkey_domain, and may be empty.
 	passkeyDomain string
 	pathPrefix    string
 	localURL      func() string
@@ -55,7 +56,7 @@ type Sites struct {
 // New returns the sites. hosts is nil in a program without the org module.
 func New(settings Settings, hosts org.Hosts) *Sites {
 	s := &Sites{public: originOf(settings.URL), mail: originOf(settings.MailURL), localURL: settings.LocalURL, hosts: hosts}
-	s.passkeyDomain = cmp.Or(settings.PasskeyDomain, s.public.name)
+	s.passkeyDomain = settings.PasskeyDomain
 	if mailURL, err := url.Parse(settings.MailURL); err == nil {
 		s.pathPrefix = strings.TrimRight(mailURL.EscapedPath(), "/")
 	}
@@ -86,6 +87,16 @@ func (s *Sites) Origins() []string {
 		origins[i] = o.String()
 	}
 	return origins
+}
+
+// ImpliedPasskeyDomain returns the host of user.url, if that is the domain of passkeys only because user.passkey_domain is empty.
+func (s *Sites) ImpliedPasskeyDomain() (string, bool) {
+	return s.public.name, s.passkeyDomain == "" && IsDomain(s.public.name)
+}
+
+// HasPasskeyDomain reports whether the passkeys of a domain work at user.url or at one of user.origins.
+func (s *Sites) HasPasskeyDomain(domain string) bool {
+	return slices.ContainsFunc(s.configured, func(o origin) bool { return s.siteAt(o).PasskeyDomain == domain })
 }
 
 // Find returns the site of a host from web.HostOf, or the main site for "". Errors: ErrUnknownSite, and those of the org module.
@@ -216,10 +227,11 @@ func (s *Sites) findHost(ctx context.Context, name, accountID string) (org.HostI
 
 func (s *Sites) siteAt(o origin) Site {
 	site := Site{Origin: o.String()}
+	mainDomain := cmp.Or(s.passkeyDomain, s.public.name)
 	switch {
 	case !IsDomain(o.name):
-	case isAtOrBelow(o.name, s.passkeyDomain):
-		site.PasskeyDomain = s.passkeyDomain
+	case isAtOrBelow(o.name, mainDomain):
+		site.PasskeyDomain = mainDomain
 	default:
 		site.PasskeyDomain = o.name
 	}

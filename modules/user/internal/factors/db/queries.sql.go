@@ -33,14 +33,15 @@ func (q *Queries) AddFactor(ctx context.Context, arg AddFactorParams) error {
 }
 
 const addPasskey = `-- name: AddPasskey :execrows
-INSERT INTO passkeys (factor_id, credential_id, rp_id, public_key, transports, flags, sign_count) VALUES ($1, $2, $3, $4, $5, $6, $7)
-ON CONFLICT (credential_id) DO NOTHING
+INSERT INTO passkeys (factor_id, credential_id, rp_id, for_main_site, public_key, transports, flags, sign_count)
+VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT (credential_id) DO NOTHING
 `
 
 type AddPasskeyParams struct {
 	FactorID     string
 	CredentialID []byte
 	RpID         string
+	ForMainSite  bool
 	PublicKey    []byte
 	Transports   string
 	Flags        int64
@@ -52,6 +53,7 @@ func (q *Queries) AddPasskey(ctx context.Context, arg AddPasskeyParams) (int64, 
 		arg.FactorID,
 		arg.CredentialID,
 		arg.RpID,
+		arg.ForMainSite,
 		arg.PublicKey,
 		arg.Transports,
 		arg.Flags,
@@ -112,6 +114,38 @@ func (q *Queries) CountFactors(ctx context.Context, arg CountFactorsParams) (int
 	var count int64
 	err := row.Scan(&count)
 	return count, err
+}
+
+const countMainPasskeysByDomain = `-- name: CountMainPasskeysByDomain :many
+SELECT rp_id, count(*) AS passkeys FROM passkeys WHERE for_main_site GROUP BY rp_id ORDER BY rp_id
+`
+
+type CountMainPasskeysByDomainRow struct {
+	RpID     string
+	Passkeys int64
+}
+
+func (q *Queries) CountMainPasskeysByDomain(ctx context.Context) ([]CountMainPasskeysByDomainRow, error) {
+	rows, err := q.db.QueryContext(ctx, countMainPasskeysByDomain)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []CountMainPasskeysByDomainRow
+	for rows.Next() {
+		var i CountMainPasskeysByDomainRow
+		if err := rows.Scan(&i.RpID, &i.Passkeys); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Close(); err != nil {
+		return nil, err
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
 }
 
 const countRecoveryCodes = `-- name: CountRecoveryCodes :one
@@ -217,7 +251,7 @@ func (q *Queries) MarkFactorUsed(ctx context.Context, arg MarkFactorUsedParams) 
 }
 
 const passkey = `-- name: Passkey :one
-SELECT f.account_id, p.factor_id, p.credential_id, p.rp_id, p.public_key, p.transports, p.flags, p.sign_count FROM passkeys p JOIN factors f ON f.id = p.factor_id WHERE p.credential_id = $1 AND p.rp_id = $2
+SELECT f.account_id, p.factor_id, p.credential_id, p.rp_id, p.for_main_site, p.public_key, p.transports, p.flags, p.sign_count FROM passkeys p JOIN factors f ON f.id = p.factor_id WHERE p.credential_id = $1 AND p.rp_id = $2
 `
 
 type PasskeyParams struct {
@@ -238,6 +272,7 @@ func (q *Queries) Passkey(ctx context.Context, arg PasskeyParams) (PasskeyRow, e
 		&i.Passkey.FactorID,
 		&i.Passkey.CredentialID,
 		&i.Passkey.RpID,
+		&i.Passkey.ForMainSite,
 		&i.Passkey.PublicKey,
 		&i.Passkey.Transports,
 		&i.Passkey.Flags,
@@ -247,7 +282,7 @@ func (q *Queries) Passkey(ctx context.Context, arg PasskeyParams) (PasskeyRow, e
 }
 
 const passkeysOf = `-- name: PasskeysOf :many
-SELECT p.factor_id, p.credential_id, p.rp_id, p.public_key, p.transports, p.flags, p.sign_count FROM passkeys p JOIN factors f ON f.id = p.factor_id WHERE f.account_id = $1 AND p.rp_id = $2
+SELECT p.factor_id, p.credential_id, p.rp_id, p.for_main_site, p.public_key, p.transports, p.flags, p.sign_count FROM passkeys p JOIN factors f ON f.id = p.factor_id WHERE f.account_id = $1 AND p.rp_id = $2
 `
 
 type PasskeysOfParams struct {
@@ -268,6 +303,7 @@ func (q *Queries) PasskeysOf(ctx context.Context, arg PasskeysOfParams) ([]Passk
 			&i.FactorID,
 			&i.CredentialID,
 			&i.RpID,
+			&i.ForMainSite,
 			&i.PublicKey,
 			&i.Transports,
 			&i.Flags,

@@ -18,11 +18,13 @@ CREATE TABLE totp_secrets (
   used_step  bigint NOT NULL
 );
 
--- rp_id is the domain for which the passkey was made. flags is the byte of WebAuthn's authenticator data.
+-- rp_id is the domain for which the passkey was made, and for_main_site says that it worked at user.url then. flags is the byte of
+-- WebAuthn's authenticator data.
 CREATE TABLE passkeys (
   factor_id     text PRIMARY KEY REFERENCES factors (id) ON DELETE CASCADE,
   credential_id bytea NOT NULL UNIQUE,
   rp_id         text NOT NULL,
+  for_main_site boolean NOT NULL,
   public_key    bytea NOT NULL,
   transports    text NOT NULL,
   flags         bigint NOT NULL,
