@@ -44,10 +44,9 @@ type Settings struct {
 
 // Sites finds the site of a request. Its methods with a context may call the org module, so call them outside a transaction.
 type Sites struct {
-	public, mail origin
-	configured   []origin
-	// passkeyDomain is user.passkey_domain, and may be empty.
-	passkeyDomain string
+	public, mail  origin
+	configured    []origin
+	passkeyDomain string // may be empty
 	pathPrefix    string
 	localURL      func() string
 	hosts         org.Hosts
@@ -55,8 +54,10 @@ type Sites struct {
 
 // New returns the sites. hosts is nil in a program without the org module.
 func New(settings Settings, hosts org.Hosts) *Sites {
-	s := &Sites{public: originOf(settings.URL), mail: originOf(settings.MailURL), localURL: settings.LocalURL, hosts: hosts}
-	s.passkeyDomain = settings.PasskeyDomain
+	s := &Sites{
+		public: originOf(settings.URL), mail: originOf(settings.MailURL), passkeyDomain: settings.PasskeyDomain,
+		localURL: settings.LocalURL, hosts: hosts,
+	}
 	if mailURL, err := url.Parse(settings.MailURL); err == nil {
 		s.pathPrefix = strings.TrimRight(mailURL.EscapedPath(), "/")
 	}
