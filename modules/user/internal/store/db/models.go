@@ -106,6 +106,7 @@ type Passkey struct {
 	FactorID     string
 	CredentialID []byte
 	RpID         string
+	ForMainSite  bool
 	PublicKey    []byte
 	Transports   string
 	Flags        int64
