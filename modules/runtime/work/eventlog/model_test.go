@@ -29,6 +29,8 @@ type logModel struct {
 type modelEvent struct {
 	model.Event
 	subscribers []string
+	// droppedFor names the subscribers whose delivery an operator has dropped.
+	droppedFor []string
 }
 
 // The subscribers' names are substrings of each other, to catch inexact matches.
@@ -89,7 +91,7 @@ func (m *logModel) append(r *rapid.T, ctx context.Context, log module) {
 			if err := log.Append(ctx, e, to, func(ds []model.Delivery) { committed = append(committed, ds...) }); err != nil {
 				return err
 			}
-			made = append(made, modelEvent{*e, to})
+			made = append(made, modelEvent{Event: *e, subscribers: to})
 		}
 		if undone {
 			return errModule
@@ -153,6 +155,7 @@ func (m *logModel) saveOutcomes(r *rapid.T, ctx context.Context, log module) {
 		if i := slices.Index(m.ids, id); i >= 0 {
 			d := &m.deliveries[i]
 			d.State, d.Attempts, d.Due, d.Reason = o.State, o.Attempts, o.Due, o.Reason
+			d.WasOvertaken = false
 		}
 		if o.State == model.Delivered {
 			m.remove(id)
@@ -167,6 +170,7 @@ func (m *logModel) retry(r *rapid.T, ctx context.Context, log module) {
 	for i := range m.deliveries {
 		if d := &m.deliveries[i]; d.State != model.Waiting && matchesFilter(f, *d) {
 			d.State, d.Attempts, d.Due, d.Reason = model.Waiting, 0, time.Time{}, ""
+			d.WasOvertaken = false
 			want = append(want, m.ids[i])
 		}
 	}
@@ -181,6 +185,8 @@ func (m *logModel) drop(r *rapid.T, ctx context.Context, log module) {
 	for i, d := range m.deliveries {
 		if matchesFilter(f, d) {
 			want = append(want, m.ids[i])
+			e := &m.events[slices.IndexFunc(m.events, func(e modelEvent) bool { return e.ID == d.Event.ID })]
+			e.droppedFor = append(e.droppedFor, d.Subscriber)
 		}
 	}
 	dropped, err := log.Drop(ctx, f)
@@ -216,14 +222,37 @@ func (m *logModel) forget(r *rapid.T, ctx context.Context, log module) {
 	var gone []string
 	for _, e := range m.events {
 		held := slices.ContainsFunc(m.deliveries, func(d model.Entry) bool { return d.Event.ID == e.ID })
-		if e.ID < eventlog.MinIDAt(before) && !held && len(gone) < limit {
+		if e.ID < eventlog.MinIDAt(before) && !held {
 			gone = append(gone, e.ID)
 		}
 	}
+	if len(gone) > 0 {
+		m.noteOvertaken(gone[len(gone)-1])
+	}
+	gone = gone[:min(limit, len(gone))]
 	n, err := log.Forget(ctx, before, limit)
 	require.NoError(r, err)
 	require.Len(r, gone, n)
 	m.events = slices.DeleteFunc(m.events, func(e modelEvent) bool { return slices.Contains(gone, e.ID) })
+}
+
+// noteOvertaken marks the parked deliveries of events below an id whose subscriber has handled a later event of their key.
+func (m *logModel) noteOvertaken(belowEventID string) {
+	for i, d := range m.deliveries {
+		overtakes := func(e modelEvent) bool {
+			return e.ID > d.Event.ID && e.Key == d.Event.Key && m.hasHandled(d.Subscriber, e)
+		}
+		if d.State == model.Parked && d.Event.ID < belowEventID && slices.ContainsFunc(m.events, overtakes) {
+			m.deliveries[i].WasOvertaken = true
+		}
+	}
+}
+
+func (m *logModel) hasHandled(subscriber string, e modelEvent) bool {
+	isOpen := slices.ContainsFunc(m.deliveries, func(d model.Entry) bool {
+		return d.Event.ID == e.ID && d.Subscriber == subscriber && d.Replay == ""
+	})
+	return slices.Contains(e.subscribers, subscriber) && !isOpen && !slices.Contains(e.droppedFor, subscriber)
 }
 
 // filter draws a filter that often matches something.
