@@ -83,6 +83,9 @@ outside: TEST_FLAGS += -p 2
 TEST_FLAGS += -timeout 120m
 else ifneq ($(TIER),)
 $(error unknown TIER "$(TIER)": use deep or proof)
+else
+# The gate draws the same cases of a property test in each run. The other tiers draw new ones.
+export RAPID_SEED ?= 1
 endif
 
 # $(call packages,PATTERNS) lists the packages of all Go modules that match. A wrong pattern must not look like a run without failures.
